@@ -9,56 +9,61 @@ import (
 // Quota has the default limits, for accounts without limits of their own, and the rules for all
 // quotas.
 type Quota struct {
-	// Limits for accounts if neither the account nor its domain has its own (imapd quota set;
-	// docs/guides/quota.md). default_mailboxes includes INBOX and the default mailboxes below.
-	DefaultStorage   Size  `toml:"default_storage" default:"none" none:"yes" reload:"yes" decides:"yes"`
-	DefaultMessages  Count `toml:"default_messages" default:"none" none:"yes" reload:"yes"`
-	DefaultMailboxes Count `toml:"default_mailboxes" default:"none" none:"yes" reload:"yes"`
-	// Users are warned when their usage reaches these percentages of a limit.
+	// How much mail an account may store, unless `imapd quota set` has given the account or its
+	// domain a limit.
+	DefaultStorage Size `toml:"default_storage" default:"none" none:"yes" reload:"yes" decides:"yes"`
+	// How many messages an account may have, unless the account or its domain has its own limit.
+	DefaultMessages Count `toml:"default_messages" default:"none" none:"yes" reload:"yes" decides:"yes"`
+	// How many mailboxes an account may have, including INBOX and `mailboxes.default`, unless the
+	// account or its domain has its own limit.
+	DefaultMailboxes Count `toml:"default_mailboxes" default:"none" none:"yes" reload:"yes" decides:"yes"`
+	// The percentages of a limit at which users are warned.
 	Warnings []int `toml:"warnings" default:"80 95" reload:"yes"`
-	// A file with the template of a message that is delivered to a user with each warning
-	// (docs/guides/quota.md). Empty: no message.
+	// A file with the template of a message that users receive with each warning. If it is empty,
+	// no message is delivered.
 	WarningMessage string `toml:"warning_message" path:"yes"`
-	// If an account is still below its limit, one delivery may exceed the limit by up to this size.
+	// By how much one delivery may exceed the limit of an account that is still below it.
 	DeliveryGrace Size `toml:"delivery_grace" reload:"yes" decides:"yes"`
-	// Additional room in the trash beyond the limits, so that users of a full account can copy mail
-	// to it.
-	TrashStorage  Size `toml:"trash_storage" default:"100MiB" reload:"yes" decides:"yes"`
-	TrashMessages int  `toml:"trash_messages" default:"1000" min:"0" max:"1000000000" reload:"yes"`
+	// How much extra storage the trash gets beyond the limit, so that users of a full account can
+	// still copy mail there.
+	TrashStorage Size `toml:"trash_storage" default:"100MiB" reload:"yes" decides:"yes"`
+	// How many extra messages the trash may hold beyond the limit.
+	TrashMessages int `toml:"trash_messages" default:"1000" min:"0" max:"1000000000" reload:"yes" decides:"yes"`
 }
 
 // Mailboxes has the mailboxes that a new account gets in addition to INBOX.
 type Mailboxes struct {
-	// Mailboxes of a new account besides INBOX. use is a special use of RFC 6154. expunge, such as
-	// expunge = "30d", deletes messages that have been in the mailbox for so long, also in accounts
-	// that exist already (docs/guides/mail-commands.md).
+	// The mailboxes that each new account gets in addition to INBOX.
 	Default []Mailbox `toml:"default"`
 }
 
 // A Mailbox is a mailbox of a new account.
 type Mailbox struct {
-	Name string `toml:"name"`
-	// Use is the special use of the mailbox (RFC 6154), such as "\Sent". It may be empty.
+	// The name of the mailbox.
+	Name string `toml:"name" required:"yes"`
+	// The mailbox's special use according to RFC 6154, such as `'\Trash'`.
 	Use string `toml:"use"`
-	// Expunge is the time after which messages in this mailbox are deleted automatically; 0: never.
-	Expunge time.Duration `toml:"expunge" min:"0s" max:"3650d" deletes:"yes"`
+	// How long messages stay in this mailbox before they are deleted, such as `"30d"`. This also
+	// applies to existing accounts. With `"0s"`, they stay forever. See
+	// docs/guides/mail-commands.md.
+	Expunge time.Duration `toml:"expunge" min:"0s" max:"3650d" deletes:"yes" decides:"yes"`
 }
 
 // Sharing configures mailboxes that users share with each other (docs/guides/sharing.md).
 type Sharing struct {
+	// Whether mailboxes can be shared.
 	Enabled bool `toml:"enabled" default:"true"`
-	// Whether all users may share with everybody ("anyone"), with a domain ("@example.org") and
-	// with groups ("$team"), not only with single users. Administrators always may.
+	// Whether ordinary users may share with everybody (`anyone`), a domain (`@example.org`) or a
+	// group (`$team`), rather than only with individual users. Administrators always may.
 	Groups bool `toml:"groups"`
-	// Whether all users may share with users of other domains. Existing rights stay. Administrators
-	// always may.
+	// Whether ordinary users may share with users of other domains. Administrators always may, and
+	// existing rights are not affected.
 	AcrossDomains bool `toml:"across_domains"`
-	// Users see mailboxes that others of their domain share with them. For mailboxes of other
-	// domains, they must first accept the owner. If the users of a domain do not know each other,
-	// set this to false: then they must accept every owner who shares a mailbox from then on.
+	// Whether users see mailboxes that are shared from their own domain without first accepting the
+	// owner, as they must for other domains. Turn it off if the users of a domain do not know each
+	// other. That affects mailboxes that are shared from then on.
 	TrustDomain bool `toml:"trust_domain" default:"true"`
-	// How many users and groups may have rights on the mailboxes of one account, counted for each
-	// mailbox.
+	// The maximum number of entries in the access lists of all of an account's mailboxes together.
 	MaxGrants int `toml:"max_grants" default:"1000" min:"1" max:"1000000"`
 }
 

@@ -10,25 +10,27 @@ import (
 
 // API configures the HTTP API for control panels and scripts.
 type API struct {
-	// An HTTP API for control panels and scripts (docs/guides/api.md). host:port, such as ":8994";
-	// empty: no listener.
+	// The address of the API, such as `":8994"`. If it is empty, the API is off.
 	Listen string `toml:"listen"`
-	// Use HTTPS with tls.certificates. false is possible only on a loopback address.
+	// Whether the API uses HTTPS, with `tls.certificates`. You can only turn it off on a loopback
+	// address.
 	TLS bool `toml:"tls" default:"true"`
-	// Limits of the connections to this listener, and of the time for a request and for its answer.
-	MaxConnections int           `toml:"max_connections" default:"100" min:"1" max:"100000"`
-	Timeout        time.Duration `toml:"timeout" default:"30s" min:"100ms" max:"10m"`
-	// A bearer token of the API. A file may have any number of these tables.
+	// The maximum number of connections to the API.
+	MaxConnections int `toml:"max_connections" default:"100" min:"1" max:"100000"`
+	// How long a client may take to send a request, and to read the response.
+	Timeout time.Duration `toml:"timeout" default:"30s" min:"100ms" max:"10m"`
+	// Each of these tables defines a bearer token for the API.
 	Tokens []APIToken `toml:"token" reload:"yes"`
 }
 
 // An APIToken admits one program to the API.
 type APIToken struct {
-	// Names this token in the log.
-	Name string `toml:"name" example:"panel"`
-	// At least 32 random characters, such as the output of "openssl rand -hex 32".
-	Secret string `toml:"secret" secret:"yes" example:"..."`
-	// read allows only GET, and write allows all requests.
+	// The name under which this token appears in the log.
+	Name string `toml:"name" required:"yes"`
+	// The token itself, which must have at least 32 random characters. Generate one with
+	// `openssl rand -hex 32`.
+	Secret string `toml:"secret" secret:"yes" required:"yes"`
+	// Which requests the token may make: `read` allows only GET, and `write` allows all.
 	Access string `toml:"access" default:"read" oneof:"read write"`
 }
 

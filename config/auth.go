@@ -10,64 +10,69 @@ import (
 
 // Auth configures logins and user names.
 type Auth struct {
-	// The domain of login names and recipients that have none: with "example.org", alice and
-	// alice@example.org are the same user. Empty: names stay as they are.
+	// The domain that is added to login names and recipients without one. With `"example.org"`,
+	// `alice` and `alice@example.org` are the same user. If it is empty, names are left as they
+	// are.
 	DefaultDomain string `toml:"default_domain"`
-	// Each of these characters may separate the user's name from a detail, as in
-	// alice+lists@example.org.
+	// The characters that can separate a user's name from a detail, as in
+	// `alice+lists@example.org`.
 	DetailSeparators string `toml:"detail_separators" default:"+"`
-	// How new passwords are stored: argon2id, or scram-sha-256. With scram-sha-256 the server
-	// offers the login mechanism SCRAM; see docs/guides/login-methods.md before you change this. A
-	// login with the password replaces a hash of the other kind.
+	// How new passwords are hashed. With `scram-sha-256`, clients are also offered SCRAM. A hash of
+	// the other kind is replaced when its user next logs in with the password. Before you change
+	// this, read docs/guides/login-methods.md.
 	PasswordHash string `toml:"password_hash" default:"argon2id" oneof:"argon2id scram-sha-256"`
-	// With scram-sha-256: the number of iterations for computing a hash. More iterations slow down
-	// an attacker who has stolen the hashes and tries passwords, but also the client at each login
-	// by SCRAM. Clients with Cyrus SASL, such as mbsync, refuse more than 65536.
+	// The number of iterations in a `scram-sha-256` hash. More iterations slow down an attacker who
+	// has stolen the hashes, but also every client that logs in with SCRAM. Clients that use Cyrus
+	// SASL, such as mbsync, refuse more than 65536.
 	SCRAMIterations int `toml:"scram_iterations" default:"65536" min:"4096" max:"2000000"`
-	// The cost of password hashes (Argon2id). Hashes made with other values stay valid. If a hash
-	// is cheaper than these values demand (memory * time), it is replaced at the user's next login.
-	Argon2Memory  Size `toml:"argon2_memory" default:"19MiB" min:"8KiB" max:"1GiB"`
-	Argon2Time    int  `toml:"argon2_time" default:"2" min:"1" max:"64"`
-	Argon2Threads int  `toml:"argon2_threads" default:"1" min:"1" max:"64"`
-	// How many hashes are computed at the same time; further logins wait. 0: one for each
-	// processor.
+	// How much memory it takes to compute an Argon2id hash. Existing hashes stay valid when you
+	// change the cost, and cheaper ones (memory times passes) are replaced at the user's next
+	// login.
+	Argon2Memory Size `toml:"argon2_memory" default:"19MiB" min:"8KiB" max:"1GiB"`
+	// How many passes an Argon2id hash makes over its memory.
+	Argon2Time int `toml:"argon2_time" default:"2" min:"1" max:"64"`
+	// How many threads compute one Argon2id hash.
+	Argon2Threads int `toml:"argon2_threads" default:"1" min:"1" max:"64"`
+	// How many password hashes are computed at the same time, while further logins wait. 0 means
+	// one per processor.
 	HashesAtOnce int `toml:"hashes_at_once" min:"0" max:"1024"`
-	// Let administrators ("imapd user add --admin") log in for users who are no administrators. The
-	// administrator root enters "alice*root" as the user name, and their own password.
+	// Whether administrators (`imapd user add --admin`) may log in on behalf of users who are not
+	// administrators. To do so, `root` enters the name `alice*root` and root's own password.
 	AdminLogin bool `toml:"admin_login"`
-	// A password that was right needs no hashing on any node until it has been unused for this time,
-	// or is changed. Nodes remember it only in memory (docs/guides/login-methods.md). "0s": never.
+	// How long after its last use the nodes recognize a correct password without hashing it, unless
+	// it is changed. They remember it only in memory, and `"0s"` turns this off.
 	RememberPasswords time.Duration `toml:"remember_passwords" default:"30d" min:"0s" max:"3650d"`
-	// After a successful login, further logins with the same password on this node ask neither the
-	// store nor a source for cache_life. This works for up to cache_size users. "0s": never, and
-	// passwords are not remembered either.
+	// How long after a successful login this node accepts the same password without asking the
+	// store or a login source. `"0s"` disables both this cache and `remember_passwords`.
 	CacheLife time.Duration `toml:"cache_life" default:"5m" min:"0s" max:"1d"`
-	CacheSize int           `toml:"cache_size" default:"20000" min:"1" max:"10000000"`
-	// Slow down the guessing of passwords. After a wrong password, the next attempt for the same
-	// user from the same address waits for throttle_base. The time doubles with each different
-	// wrong password, up to throttle_max. An attempt whose turn has not come by then is refused.
-	// Wrong passwords are forgotten after throttle_window. After ten from one address (IPv6: a /64
-	// network), attempts of users who have not logged in from there wait in the same way. A
-	// password that is being checked counts as wrong until the check ends.
-	Throttle       bool          `toml:"throttle" default:"true"`
-	ThrottleBase   time.Duration `toml:"throttle_base" default:"500ms" min:"1ms" max:"1m"`
-	ThrottleMax    time.Duration `toml:"throttle_max" default:"15s" min:"1ms" max:"10m"`
+	// The maximum number of users in the cache of successful logins.
+	CacheSize int `toml:"cache_size" default:"20000" min:"1" max:"10000000"`
+	// Whether Starling slows down password guessing. After a wrong password, the next attempt for
+	// that user from that address has to wait. After ten wrong passwords from one address (in IPv6,
+	// a /64 network), so do all users who have not logged in from there before. A password counts
+	// as wrong while it is being checked.
+	Throttle bool `toml:"throttle" default:"true"`
+	// The delay after the first wrong password. It doubles with each different wrong password.
+	ThrottleBase time.Duration `toml:"throttle_base" default:"500ms" min:"1ms" max:"1m"`
+	// The longest delay of a login. An attempt whose turn has not come by then is refused.
+	ThrottleMax time.Duration `toml:"throttle_max" default:"15s" min:"1ms" max:"10m"`
+	// How long a wrong password counts towards the delay.
 	ThrottleWindow time.Duration `toml:"throttle_window" default:"15m" min:"1s" max:"7d"`
-	// If a user has logged in from an address within this time, wrong passwords at other addresses,
-	// and those of other users at this one, do not delay the user's logins from there.
+	// How long an address stays known for a user after a successful login. From a known address,
+	// the user is not delayed by wrong passwords at other addresses, or by those of other users.
 	ThrottleKnown time.Duration `toml:"throttle_known" default:"30d" min:"1s" max:"3650d"`
-	// Addresses that many users share, such as a webmail server's: ["10.0.0.7/32"]. A wrong password
-	// there delays only the same user.
+	// Addresses that many users share, such as a webmail server's, for example `["10.0.0.7/32"]`. A
+	// wrong password from there only delays the same user.
 	ThrottleExempt []netip.Prefix `toml:"throttle_exempt"`
-	// Failures are recorded for at most this number of users, and the same number of addresses.
+	// The maximum number of users, and of addresses, whose failures are remembered.
 	ThrottleSize int `toml:"throttle_size" default:"20000" min:"1" max:"10000000"`
 
-	// Users of the local store log in with OAuth 2.0 tokens of an OpenID provider, such as
+	// Users of the built-in store can log in with OAuth 2.0 tokens from an OpenID provider such as
 	// Keycloak. See docs/guides/login-methods.md.
 	OAuth OAuth `toml:"oauth"`
-	// Users outside of the store: in LDAP, SQL, a file or a web service (docs/guides/login-sources.md).
-	// The sources are asked in this order about users who have no password in the store. Keys that
-	// all kinds have are described in the first table.
+	// Each of these tables finds users in LDAP, an SQL database, a file or a web service. For a
+	// user who has no password in the store, Starling asks the sources in order. A proxy uses them
+	// through `upstream.lookup`. See docs/guides/login-sources.md.
 	Sources []AuthSource `toml:"source"`
 }
 
@@ -76,32 +81,38 @@ const HashSCRAM = "scram-sha-256"
 
 // OAuth configures logins with OAuth 2.0 tokens for users of the local store.
 type OAuth struct {
-	// The provider's URL: https, or http on this machine. Empty: no logins with tokens.
+	// The provider's URL, which must use HTTPS unless it is on this machine. Token logins are off
+	// while both this and `introspection` are empty.
 	Issuer string `toml:"issuer"`
-	// Accepted are tokens with one of these audiences (claim aud) that were issued to one of these
-	// programs (claim azp or client_id). An empty list accepts all; only one of the lists may be
-	// empty.
+	// A token must have one of these audiences in its `aud` claim. An empty list accepts any
+	// audience, but then `clients` must be set.
 	Audience []string `toml:"audience" empty:"all"`
-	Clients  []string `toml:"clients" empty:"all"`
-	// Scopes that a token must have.
+	// A token must have been issued to one of these clients, according to its `azp` or `client_id`
+	// claim. An empty list accepts any client, but then `audience` must be set.
+	Clients []string `toml:"clients" empty:"all"`
+	// A token must have all of these scopes.
 	Scopes []string `toml:"scopes"`
-	// The claim with the user's login name or alias.
+	// The claim that contains the user's login name or alias.
 	UserClaim string `toml:"user_claim" default:"email"`
-	// Accept e-mail addresses that the provider reports as unverified. authentik does this for all
-	// addresses. Somebody who can enter any address at the provider could then read the mail of
-	// others.
+	// Whether to accept email addresses that the provider reports as unverified, as authentik does
+	// for all addresses. Anyone who can enter an arbitrary address at the provider can then read
+	// other people's mail.
 	UnverifiedEmail bool `toml:"unverified_email"`
-	// End a connection when its token expires. The client then logs in with its next token.
+	// Whether a connection is closed when its token expires. The client then logs in with its next
+	// token.
 	EndAtExpiry bool `toml:"end_at_expiry" default:"true"`
-	// For tokens that are not signed: the URL at which the provider verifies tokens (RFC 7662), and
-	// Starling's credentials there. An answer is reused for cache_life.
-	Introspection string        `toml:"introspection"`
-	ClientID      string        `toml:"client_id"`
-	ClientSecret  string        `toml:"client_secret" secret:"yes"`
-	CacheLife     time.Duration `toml:"cache_life" default:"1m" min:"0s" max:"1h"`
-	// Certificate authorities in PEM for the provider's certificate; empty: those of the system.
+	// The URL at which the provider verifies tokens that are not signed (RFC 7662).
+	Introspection string `toml:"introspection"`
+	// The client ID with which Starling authenticates at the `introspection` URL.
+	ClientID string `toml:"client_id"`
+	// The secret that belongs to `client_id`.
+	ClientSecret string `toml:"client_secret" secret:"yes"`
+	// How long an answer from the `introspection` URL is reused.
+	CacheLife time.Duration `toml:"cache_life" default:"1m" min:"0s" max:"1h"`
+	// A PEM file with the CAs that are trusted to sign the provider's certificate. If it is empty,
+	// the system's CAs are used.
 	CAFile string `toml:"ca_file" path:"yes"`
-	// Time limit for each request to the provider.
+	// How long Starling waits for each request to the provider.
 	Timeout time.Duration `toml:"timeout" default:"5s" min:"100ms" max:"1m"`
 }
 

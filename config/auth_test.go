@@ -1,12 +1,8 @@
 package config
 
 import (
-	"reflect"
-	"slices"
 	"strings"
 	"testing"
-
-	"github.com/google/go-cmp/cmp"
 )
 
 // TestOAuthFaults: each mistake is reported with its line. No fault contains a secret.
@@ -30,35 +26,6 @@ func TestOAuthFaults(t *testing.T) {
 		}
 		if err != nil && strings.Contains(err.Error(), "sesame") {
 			t.Errorf("a fault shows a secret: %v", err)
-		}
-	}
-}
-
-// TestReferenceSources checks the tables [[auth.source]], which are commented out in
-// the reference: they contain every key, with its default value if it has one.
-func TestReferenceSources(t *testing.T) {
-	doc := uncomment(referenceTOML(t))
-	c, err := Parse("settings.md", doc)
-	if err != nil {
-		t.Fatal(err)
-	}
-	var kinds []string
-	for _, s := range c.Auth.Sources {
-		kinds = append(kinds, s.Kind)
-	}
-	if want := []string{SourceLDAP, SourceSQL, SourcePasswdFile, SourceHTTP, SourceNginx}; !slices.Equal(kinds, want) {
-		t.Fatalf("kinds %q, want %q", kinds, want)
-	}
-	want := DefaultAuthSource()
-	want.Name, want.Kind, want.URL = "staff", SourceLDAP, "ldaps://ldap.example.org"
-	want.Base, want.Filter = "ou=people,dc=example,dc=org", "(&(objectClass=inetOrgPerson)(mail={user}))"
-	if diff := cmp.Diff(want, c.Auth.Sources[0]); diff != "" {
-		t.Errorf("not the defaults (-default +example):\n%s", diff)
-	}
-	written := indexLines(string(doc))
-	for name := range fieldsOf(reflect.TypeFor[AuthSource]()) {
-		if !slices.ContainsFunc([]string{"[0]", "[1]", "[2]", "[3]", "[4]"}, func(i string) bool { return written["auth.source"+i+"."+name] != 0 }) {
-			t.Errorf("auth.source.%s is missing", name)
 		}
 	}
 }

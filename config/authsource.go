@@ -14,77 +14,79 @@ import (
 // An AuthSource finds users outside of the store and verifies their passwords
 // (docs/guides/login-sources.md). Most fields belong to one kind.
 type AuthSource struct {
-	// Names this source in the log and the metrics.
-	Name string `toml:"name" example:"staff"`
-	Kind string `toml:"kind" example:"ldap" oneof:"ldap sql passwd-file http nginx"`
-	// The names that this source is asked for, such as ["*@example.org"]. Empty: all names.
+	// The name of this source in logs, metrics and `upstream.lookup`.
+	Name string `toml:"name" required:"yes"`
+	// The type of the source. `nginx` is a service that was written for the `auth_http` directive
+	// of nginx's mail proxy.
+	Kind string `toml:"kind" oneof:"ldap sql passwd-file http nginx" required:"yes"`
+	// Patterns for the login names that this source is asked about, such as `["*@example.org"]`. An
+	// empty list matches all names.
 	Users []string `toml:"users" empty:"all"` // see Wants
-	// The time limit for an answer, and the number of questions at the same time.
-	Timeout     time.Duration `toml:"timeout" default:"5s" min:"10ms" max:"1m"`
-	Connections int           `toml:"connections" default:"10" min:"1" max:"10000"`
-	// How long answers to questions without a password are remembered: whether a recipient of mail
-	// exists, and which server has the mail of a user of an [[upstream]].
+	// How long Starling waits for the source to answer.
+	Timeout time.Duration `toml:"timeout" default:"5s" min:"10ms" max:"1m"`
+	// How many requests may be sent to the source at the same time.
+	Connections int `toml:"connections" default:"10" min:"1" max:"10000"`
+	// How long Starling caches answers that involve no password: whether a recipient exists, and
+	// which backend has a user's mail.
 	LookupLife time.Duration `toml:"lookup_life" default:"1m" min:"0s" max:"1d"`
-	// One or more servers: "ldaps://a.example.org ldaps://b.example.org". If one fails, the next is
-	// used.
-	URL string `toml:"url" kinds:"ldap http nginx" example:"ldaps://ldap.example.org"`
-	// Encrypt a connection to ldap:// by StartTLS.
+	// The address of the source, which these kinds require. For LDAP, give one or more URLs such as
+	// `ldaps://ldap.example.org`, separated by spaces; if one fails, the next is used. An `http`
+	// source receives a POST with the JSON fields `user`, `password` and `address`, and must answer
+	// 200 for a correct password and 401 otherwise.
+	URL string `toml:"url" kinds:"ldap http nginx"`
+	// Whether connections to an `ldap://` URL are encrypted with StartTLS.
 	StartTLS bool `toml:"starttls" kinds:"ldap"`
-	// Allow passwords without encryption to another machine.
+	// Whether passwords may be sent to another machine without encryption.
 	Insecure bool `toml:"insecure" kinds:"ldap http nginx"`
-	// Certificate authorities in PEM. Empty: those of the system.
+	// A PEM file with the CAs that are trusted to sign the source's certificate. If it is empty,
+	// the system's CAs are used.
 	CAFile string `toml:"ca_file" kinds:"ldap http nginx" path:"yes"`
-	// The account that searches for users. Empty: anonymous searches.
-	BindDN       string `toml:"bind_dn" kinds:"ldap"`
+	// The account with which Starling searches for users. If it is empty, searches are anonymous.
+	BindDN string `toml:"bind_dn" kinds:"ldap"`
+	// The password of `bind_dn`.
 	BindPassword string `toml:"bind_password" kinds:"ldap" secret:"yes"`
-	// Where and how to find a user. {user} is the login name, {local} and {domain} are its parts.
-	// {protocol} is imap, pop3, sieve, smtp or lmtp.
-	Base   string `toml:"base" kinds:"ldap" example:"ou=people,dc=example,dc=org"`
-	Filter string `toml:"filter" kinds:"ldap" example:"(&(objectClass=inetOrgPerson)(mail={user}))"`
-	// The attribute with the user's own name, if the filter also finds users by other names.
+	// The entry below which Starling searches for users, such as `"ou=people,dc=example,dc=org"`.
+	Base string `toml:"base" kinds:"ldap"`
+	// The filter that finds a user, such as `"(mail={user})"`. It is required unless you set
+	// `user_dn`. `{user}` stands for the login name, `{local}` and `{domain}` for its parts, and
+	// `{protocol}` for imap, pop3, sieve, smtp or lmtp.
+	Filter string `toml:"filter" kinds:"ldap"`
+	// The attribute that contains the user's primary name. Set it if the filter also finds users by
+	// other names.
 	NameAttribute string `toml:"name_attribute" kinds:"ldap"`
-	// Instead of a search: the DN of each user, such as "uid={local},ou=people,dc=example,dc=org".
+	// A template for each user's DN, such as `"uid={local},ou=people,dc=example,dc=org"`. Starling
+	// then binds as the user without searching first.
 	UserDN string `toml:"user_dn" kinds:"ldap"`
-	// For [[upstream]] lookup: the attributes with the host of a user's server (or host:port), its
-	// port, its kind of encryption (as in [[upstream]] tls), and the user's name there. Empty: as
-	// for all users of the [[upstream]].
+	// The attribute that contains the user's backend, as `host` or `host:port`. A source for
+	// `upstream.lookup` needs it, unless the backend is a pool.
 	HostAttribute string `toml:"host_attribute" kinds:"ldap"`
+	// The attribute that contains the port of the user's backend. If it is empty, the settings in
+	// `[[upstream]]` apply.
 	PortAttribute string `toml:"port_attribute" kinds:"ldap"`
-	TLSAttribute  string `toml:"tls_attribute" kinds:"ldap"`
+	// The attribute that says how to encrypt connections to the user's backend, with the values of
+	// `upstream.tls`. If it is empty, that setting applies.
+	TLSAttribute string `toml:"tls_attribute" kinds:"ldap"`
+	// The attribute that contains the user's login name at the backend, if that name is different.
 	UserAttribute string `toml:"user_attribute" kinds:"ldap"`
-	// For [[upstream]] lookup: only the user's server verifies the password, not the directory.
+	// Whether a lookup leaves it to the backend to verify the password, instead of the directory.
 	NoPassword bool `toml:"nopassword" kinds:"ldap"`
-	//	[[auth.source]]
-	//	name = "customers"
-	//	kind = "sql"
-	// A URL for PostgreSQL, for MySQL and MariaDB ("mysql://..."), or "sqlite:/srv/users.db".
-	DSN string `toml:"dsn" kinds:"sql" example:"postgres://starling@db.example.org/customers?sslmode=verify-full" secret:"yes"`
-	// The row has the hash in the column password. {user} becomes a parameter, so it needs no
-	// quotes.
-	Query string `toml:"query" kinds:"sql" example:"SELECT password FROM users WHERE email = {user}"`
-	// The scheme of hashes that do not name theirs, such as "SSHA256".
+	// The database, which an SQL source requires. Use a `postgres://` URL, a `mysql://` URL for
+	// MySQL and MariaDB, or a path such as `"sqlite:/srv/users.db"`.
+	DSN string `toml:"dsn" kinds:"sql" secret:"yes"`
+	// The statement that finds a user, which an SQL source requires, such as
+	// `"SELECT password FROM users WHERE email = {user}"`. The hash must be in the column
+	// `password`. `{user}` becomes a parameter, so do not put it in quotes.
+	Query string `toml:"query" kinds:"sql"`
+	// The scheme of password hashes that do not name their own, such as `"SSHA256"`.
 	Scheme string `toml:"scheme" kinds:"passwd-file sql"`
-	//	[[auth.source]]
-	//	name = "guests"
-	//	kind = "passwd-file"
-	// A list as for "imapd user import". It is read again after each change.
-	File string `toml:"file" kinds:"passwd-file" example:"/etc/imapd/guests" path:"yes"`
-	//	[[auth.source]]
-	//	name = "shop"
-	//	kind = "http"
-	// This address gets {"user": ..., "password": ..., "address": ...} by POST, and answers 200 if
-	// the password is right, otherwise 401.
-	//	url = "https://shop.example.org/login"
-	// This address gets {"user": ...} and answers 200, or 404 if there is no such user. Empty:
-	// users have no account before their first login.
+	// The list of users, in a format that `imapd user import` reads. This kind requires it, and
+	// Starling reads it again whenever it changes.
+	File string `toml:"file" kinds:"passwd-file" path:"yes"`
+	// A URL that receives the JSON field `user`, and answers 200 if the user exists or 404 if not.
+	// Without it, users have no account until their first login.
 	LookupURL string `toml:"lookup_url" kinds:"http"`
-	//	[[auth.source]]
-	//	name = "nginx"
-	//	kind = "nginx"
-	// A service for the directive auth_http of nginx's mail proxy.
-	//	url = "http://localhost:9000/auth"
-	// Further header fields, also for the kind http: [{ name = "Authorization", value = "Bearer
-	// ..." }]. For the kind nginx, {port} in a value is the port to which the client has connected.
+	// Additional HTTP headers for each request. For an `nginx` source, `{port}` in a value stands
+	// for the port to which the client has connected.
 	Headers []WebhookHeader `toml:"headers" kinds:"http nginx"`
 }
 

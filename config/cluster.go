@@ -19,66 +19,69 @@ const ModeInterest = "interest"
 
 // Cluster configures the connections to other nodes that serve the same mail.
 type Cluster struct {
-	// Several nodes over one PostgreSQL database, or in front of the same backends, that notify
-	// each other of changes (docs/guides/cluster.md). Nodes over one database should all be in the
-	// cluster: a node outside learns of the others' changes only from the database, every
-	// repair_interval.
+	// Whether this node is part of a cluster. Turn it on for all nodes that share a database, or
+	// they only learn of each other's changes every `repair_interval`.
 	Enabled bool `toml:"enabled"`
-	// A witness only votes in the director, as the third voter beside two nodes
-	// (docs/guides/server-pools.md). It needs no other table than [cluster].
+	// Whether this node does nothing but vote in the director, as the third voter next to two
+	// nodes. A witness needs no table other than `[cluster]`. See docs/guides/server-pools.md.
 	Witness bool `toml:"witness"`
-	// The unique name of this node: lower-case letters, digits, hyphens and dots. Empty: the
-	// machine's host name.
+	// The unique name of this node, made of lower-case letters, digits, hyphens and dots. If it is
+	// empty, the machine's host name is used.
 	Name string `toml:"name"`
-	// The name of the cluster. Nodes of other clusters are refused.
+	// The name of the cluster. Nodes with a different one are refused.
 	ClusterName string `toml:"cluster_name" default:"starling"`
-	// The file with the cluster's secret keys, at most 8, one in each line. The first is in use. "imapd
-	// cluster keys new" creates a key. All nodes need the same keys. Starling reads the file again
-	// when it changes, and at SIGHUP. Another path needs a restart.
+	// The file with the cluster's secret keys, which must be the same on all nodes. It has up to 8
+	// keys, one per line, and the first is in use. `imapd cluster keys new` generates a key.
+	// Changes to the file's content apply without a restart.
 	KeysFile string `toml:"keys_file" default:"cluster.keys" path:"yes"`
-	// The addresses to listen on: gossip uses UDP and TCP, stream uses TCP. Use IP addresses, not
-	// host names. 0.0.0.0 includes the machine's IPv6 addresses.
+	// The IP address and port on which the node listens for gossip, over both UDP and TCP. Host
+	// names are not allowed, and 0.0.0.0 includes the machine's IPv6 addresses.
 	Gossip string `toml:"gossip" default:"0.0.0.0:7946"`
+	// The IP address and TCP port on which the node accepts streams from other nodes.
 	Stream string `toml:"stream" default:"0.0.0.0:7947"`
-	// The addresses by which other nodes reach gossip and stream of this node, if the machine has
-	// several addresses or is behind address translation. The port may be left out, as in
-	// "env:POD_IP". If stream is at all addresses, it follows advertise_gossip.
+	// The address at which other nodes reach `gossip`. Set it if the machine has several addresses
+	// or is behind NAT. You can leave out the port, as in `"env:POD_IP"`.
 	AdvertiseGossip string `toml:"advertise_gossip"`
+	// The address at which other nodes reach `stream`. If it is empty and the node listens on all
+	// addresses, it follows `advertise_gossip`.
 	AdvertiseStream string `toml:"advertise_stream"`
-	// Other nodes: "host:port", "host", or "srv:name" for SRV records; join_file names a file with
-	// one of these in each line. join = "env:NAME" reads a list with commas. Every 10 s (with
-	// profile = "lan") the node looks them up again, and tries those that are not members.
-	Join     []string `toml:"join" reload:"yes"`
-	JoinFile string   `toml:"join_file" path:"yes" reload:"yes"`
-	// The timing of gossip: lan, wan, or local for nodes on one machine.
+	// The nodes to contact, each as `host`, `host:port`, or `srv:NAME` for SRV records. The node
+	// resolves them again every 10 seconds (with `profile = "lan"`), and tries those that are not
+	// members.
+	Join []string `toml:"join" reload:"yes"`
+	// A file with further nodes to contact, one per line, in the same form as in `join`.
+	JoinFile string `toml:"join_file" path:"yes" reload:"yes"`
+	// The timing of gossip: `lan` for one data center, `wan` for several, or `local` for nodes on
+	// one machine.
 	Profile string `toml:"profile" default:"lan" oneof:"lan wan local"`
-	// The encoding of events between nodes: msgpack, or json for debugging.
+	// How events are encoded on streams. `json` is meant for debugging. Every node reads both, so
+	// you can change this one node at a time.
 	Codec string `toml:"codec" default:"msgpack" oneof:"msgpack json"`
-	// How events reach the other nodes: streams (a TCP connection between every two nodes;
-	// immediate and in order), broadcast (by gossip; needs only the gossip port, and takes up to
-	// 20 ms in a LAN), or both. With broadcast, the gossip port also carries events and requests
-	// while a stream is missing.
+	// How events travel to other nodes. `streams` are TCP connections between every two nodes,
+	// which deliver immediately and in order. `broadcast` uses gossip, so it only needs the gossip
+	// port, but takes up to 20 ms in a LAN. With both, gossip carries events and requests while a
+	// stream is down. See docs/guides/event-system.md.
 	Lanes []string `toml:"lanes" default:"streams broadcast"`
-	// A node announces the mailboxes that its clients have open, and gets their changes at once.
-	// broadcast: it gets all other changes too, in batches. interest: it does not. This needs the
-	// streams, and reduces traffic if many nodes serve many users. Nodes with different modes work
-	// together, but send each other all events at once.
+	// Which events this node receives. It always gets changes to its clients' open mailboxes
+	// immediately. With `broadcast`, it also gets all other changes, in batches. With `interest` it
+	// does not, which reduces traffic in a large cluster, but requires streams. Nodes with
+	// different modes work together, but send each other all events immediately.
 	Mode string `toml:"mode" default:"broadcast" oneof:"broadcast interest"`
-	// interest_linger: how long a mailbox stays announced after the last client has closed it.
-	// announce_wait, for mode = "interest": when a client opens a mailbox, the node announces this,
-	// and reads the mailbox again as soon as all nodes have confirmed the announcement, at the
-	// latest after announce_wait.
+	// How long a node stays registered for a mailbox's events after its last client has closed it.
 	InterestLinger time.Duration `toml:"interest_linger" default:"30s" min:"10ms" max:"1h"`
-	AnnounceWait   time.Duration `toml:"announce_wait" default:"200ms" min:"1ms" max:"10s"`
-	// After lost events or a crash of another node, this node is up to date again within this time:
-	// it reads the store's log of events twice in each interval.
+	// With `mode = "interest"`, how long a node waits for the others to confirm that it has
+	// registered for a mailbox. It then reads the mailbox again, to catch any changes in between.
+	AnnounceWait time.Duration `toml:"announce_wait" default:"200ms" min:"1ms" max:"10s"`
+	// How soon a node catches up after events were lost or another node has crashed. It reads the
+	// store's log of events twice in each interval.
 	RepairInterval time.Duration `toml:"repair_interval" default:"2s" min:"100ms" max:"1h"`
-	// Maximum number of events queued for one other node.
+	// How many events may be queued for one other node.
 	QueueLimit int `toml:"queue_limit" default:"65536" min:"1" max:"10000000"`
-	// Move idle IMAP clients from fuller nodes to emptier ones whenever a node is more than a fifth
-	// from the mean, as "imapd cluster rebalance" does once (docs/guides/load-balancer.md).
+	// Whether idle IMAP clients are moved to emptier nodes whenever a node is more than a fifth
+	// away from the average. `imapd cluster rebalance` does the same once. See
+	// docs/guides/load-balancer.md.
 	Rebalance bool `toml:"rebalance" reload:"yes"`
-	// The number of clients that rebalancing disconnects each second, in the whole cluster.
+	// How many clients rebalancing disconnects per second, across the whole cluster.
 	RebalanceRate int `toml:"rebalance_rate" default:"20" min:"1" max:"10000" reload:"yes"`
 }
 

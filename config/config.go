@@ -12,8 +12,8 @@ package config
 //
 //	make reference
 //
-// A comment may describe several fields, up to the next comment. Its indented lines are copied as
-// they are. The tags of a field are:
+// Each key needs its own comment, in Markdown. The name of another key in backquotes, and the path
+// of a page of the manual, become links. The tags of a field are:
 //
 //	toml:"max_line"     the key; "-": none, because the value follows from other settings
 //	default:"64KiB"     the value if the file does not have the key; the elements of a list are
@@ -27,55 +27,83 @@ package config
 //	empty:"all"         a list that restricts nothing if it is empty, see fetchList
 //	secret:"yes"        see Exposed
 //	kinds:"ldap http"   the kinds of tables that may have this key
-//	decides:"yes"       a number that the reference does not list among the keys that only tune
+//	decides:"yes"       a number that the reference lists among the main settings
 //	deletes:"yes"       a time after which mail is deleted, see AmbiguousRetentions
-//	example:"crm"       the value in the reference, in a table that is commented out there
+//	required:"yes"      the reference shows no default, because a table without the key is refused
 type Config struct {
+	// These settings concern the process as a whole. See docs/guides/administration.md.
 	Server Server `toml:"server"`
-	// Listeners. If your file has any [[listen]] table, these three defaults do not apply.
+	// Each of these tables opens a port or a Unix socket. If your file has any of them, they
+	// replace all default listeners. A node with `store.kind = "none"` does not get the default
+	// LMTP socket, so a proxy that accepts deliveries needs its own tables.
 	Listen []Listen `toml:"listen"`
-	TLS    TLS      `toml:"tls"`
-	IMAP   IMAP     `toml:"imap"`
-	Auth   Auth     `toml:"auth"`
-	LMTP   LMTP     `toml:"lmtp"`
-	// Settings of listeners with the protocol sasl.
-	SASL  SASL  `toml:"sasl"`
+	// These settings control TLS between clients and Starling. See docs/guides/certificates.md.
+	TLS TLS `toml:"tls"`
+	// These settings apply to IMAP clients. Some of the limits also cover the other mail protocols.
+	IMAP IMAP `toml:"imap"`
+	// These settings control login names, password hashes and brute-force protection. See
+	// docs/guides/login-methods.md.
+	Auth Auth `toml:"auth"`
+	// These settings apply to mail that an MTA delivers to an `lmtp` listener.
+	LMTP LMTP `toml:"lmtp"`
+	// These settings apply to `sasl` listeners, through which an MTA verifies passwords. See
+	// docs/guides/postfix.md.
+	SASL SASL `toml:"sasl"`
+	// These settings choose and configure the built-in store. A pure proxy only needs `store.kind`.
 	Store Store `toml:"store"`
-	// A backend: another IMAP server that stores the mail of some users (docs/guides/proxy.md). A
-	// file may have any number of these tables; by default there is none.
+	// Each of these tables defines a backend: another IMAP server that stores the mail of some
+	// users. Changing some of its keys disconnects that backend's clients at the reload. See
+	// docs/guides/proxy.md and docs/reference/proxy-behavior.md#reloads.
 	Upstreams []Upstream `toml:"upstream" reload:"yes"`
-	// Settings for all backends.
+	// These settings apply to all backends.
 	Proxy Proxy `toml:"proxy"`
-	// The director decides which server of a pool (servers in [[upstream]]) has a user. Its users get a
-	// server as long as more than half of the voters are connected. Otherwise they wait, so that no
-	// user is ever on two servers (docs/guides/server-pools.md).
-	Director  Director  `toml:"director"`
-	Quota     Quota     `toml:"quota"`
+	// The director assigns each user of a pool (`upstream.servers`) to one server. It needs a
+	// quorum of more than half of the voters. Without one, users wait, so that nobody is ever on
+	// two servers. See docs/guides/server-pools.md.
+	Director Director `toml:"director"`
+	// These settings limit the accounts of the built-in store. See docs/guides/quota.md.
+	Quota Quota `toml:"quota"`
+	// This table defines the standard mailboxes of the built-in store.
 	Mailboxes Mailboxes `toml:"mailboxes"`
-	EventBus  EventBus  `toml:"eventbus"`
-	Search    Search    `toml:"search"`
-	// Users can share mailboxes with each other, by their mail program or "imapd acl"
-	// (docs/guides/sharing.md).
+	// The event bus passes each change to the listeners inside a node. See
+	// docs/guides/event-system.md.
+	EventBus EventBus `toml:"eventbus"`
+	// These settings control the full-text index of the built-in store. See docs/guides/search.md.
+	Search Search `toml:"search"`
+	// Users of the built-in store can share mailboxes from their mail client, and administrators
+	// with `imapd acl`. See docs/guides/sharing.md.
 	Sharing Sharing `toml:"sharing"`
-	// Durable groups are listeners that do not miss any event, such as webhooks
-	// (docs/guides/events.md).
+	// These settings apply to watched accounts, and to durable groups: listeners such as webhooks,
+	// whose events are stored until they have been handled. See docs/guides/events.md.
 	Events Events `toml:"events"`
-	// An HTTP receiver of events (docs/guides/events.md). A file may have any number of these tables.
+	// Each of these tables sends events to an HTTP receiver. See docs/guides/events.md.
 	Webhooks []Webhook `toml:"webhook"`
-	// Accounts on backends whose new mail is reported without any client
-	// (docs/guides/watch.md). A file may have any number of these tables.
+	// Each of these tables lists accounts on backends whose new mail is reported even while no
+	// client is connected. See docs/guides/watch.md.
 	Watches []Watch `toml:"watch" reload:"yes"`
-	// Notices of new mail on phones, by ntfy, Gotify and Apple Mail
-	// (docs/guides/push-notifications.md).
-	Push    Push    `toml:"push"`
+	// Starling can announce new mail on phones through ntfy, Gotify and Apple Mail. See
+	// docs/guides/push-notifications.md.
+	Push Push `toml:"push"`
+	// The tracker keeps the sequence numbers and flags of open mailboxes in memory.
 	Tracker Tracker `toml:"tracker"`
+	// Nodes that share a PostgreSQL database or the same backends form a cluster to notify each
+	// other of changes. See docs/guides/cluster.md.
 	Cluster Cluster `toml:"cluster"`
-	Admin   Admin   `toml:"admin"`
-	ACME    ACME    `toml:"acme"`
-	// Mail clients can ask for the settings of an account by HTTP (docs/guides/client-setup.md).
+	// The monitoring listener serves `/healthz`, `/readyz` for load balancers, and `/metrics` for
+	// Prometheus. See docs/guides/monitoring.md.
+	Admin Admin `toml:"admin"`
+	// Starling can obtain and renew its certificate from an ACME CA such as Let's Encrypt. See
+	// docs/guides/certificates.md.
+	ACME ACME `toml:"acme"`
+	// Mail clients can fetch their account settings from Starling over HTTP. See
+	// docs/guides/client-setup.md.
 	Autoconfig Autoconfig `toml:"autoconfig"`
-	Console    Console    `toml:"console"`
-	API        API        `toml:"api"`
+	// The web console shows administrators the cluster, its users and their connections. Users of
+	// the built-in store can change their passwords and manage their devices there. See
+	// docs/guides/console.md.
+	Console Console `toml:"console"`
+	// The HTTP API serves control panels and scripts. See docs/guides/api.md.
+	API API `toml:"api"`
 }
 
 // Default returns the configuration of an empty file.

@@ -8,18 +8,17 @@ import (
 
 // Director configures the choice of servers in pools.
 type Director struct {
-	// The names of the nodes that vote ([cluster] name), for example three of them. All nodes
-	// should have the same list. To change it, reload one node after another
-	// (docs/guides/server-pools.md).
+	// The nodes that vote, by their `cluster.name`; three is a typical number. Give all nodes the
+	// same list. To change it, reload one node after another.
 	Voters []string `toml:"voters" reload:"yes"`
-	// If a node does not reach the voters for this long, its users may get another server, and it has
-	// ended their connections before. A voter that has just started neither votes nor is ready until
-	// the lease and the pause are over.
+	// How long a node may be cut off from the voters before its users can get another server. The
+	// node ends their connections before then. A voter that has just started neither votes nor
+	// reports ready until this time and `pause` have passed.
 	Lease time.Duration `toml:"lease" default:"10s" min:"1s" max:"5m" reload:"yes"`
-	// The pause between a user's last connection to one server and the first one to another, so
-	// that the old server can finish its work.
+	// The time between a user's last connection to one server and the first to another, which lets
+	// the old server finish its work.
 	Pause time.Duration `toml:"pause" default:"1s" min:"0s" max:"1m" reload:"yes"`
-	// How many users each node moves in a second when a server is drained.
+	// How many users each node moves per second while a server is drained.
 	Rate int `toml:"rate" default:"100" min:"1" max:"100000" reload:"yes"`
 }
 

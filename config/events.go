@@ -13,70 +13,79 @@ import (
 
 // EventBus configures the delivery of events on this node.
 type EventBus struct {
-	// Listeners are the parts of the server that react to changes. sync: a client gets the answer
-	// to a change only after all listeners have handled the change. async: listeners run in the
-	// background. mixed: each listener chooses.
+	// How listeners are called. With `sync`, the publisher of a change waits until this node's
+	// listeners have handled it. With `async`, they run in the background, and with `mixed`, each
+	// listener chooses.
 	Delivery string `toml:"delivery" default:"mixed" oneof:"mixed sync async"`
-	// Maximum number of events queued for one asynchronous listener.
+	// How many events may be queued for one asynchronous listener. If it falls further behind, its
+	// queue is dropped and it is told of the loss.
 	QueueLimit int `toml:"queue_limit" default:"1024" min:"1" max:"1000000"`
 }
 
 // Events configures the durable groups, which handle every event of the store (docs/guides/events.md).
 type Events struct {
-	// How long the store keeps events that a group has not handled yet. Older events are lost for
-	// the group. The embedded store also limits these events to 1 GiB, and keeps none on a full
-	// disk.
+	// How long the store keeps events that a group has not handled yet. The group loses older ones.
+	// The embedded store also limits them to 1 GiB, and keeps none while its disk is full.
 	Backlog time.Duration `toml:"backlog" default:"30d" min:"1h" max:"3650d"`
-	// After the crash of a node, another one takes over its groups within this time.
+	// How soon another node takes over the groups of a node that has crashed.
 	Lease time.Duration `toml:"lease" default:"15s" min:"1s" max:"1h"`
-	// The number of mailboxes whose events a group handles at the same time.
+	// For how many mailboxes a group handles events at the same time.
 	Workers int `toml:"workers" default:"8" min:"1" max:"1000"`
-	// After this number of failed attempts, an event becomes a dead letter. The pause between
-	// attempts begins with retry_base and doubles up to retry_max.
-	Attempts  int           `toml:"attempts" default:"8" min:"1" max:"1000"`
+	// How many times an event is attempted before it becomes a dead letter.
+	Attempts int `toml:"attempts" default:"8" min:"1" max:"1000"`
+	// The delay after the first failed attempt. It doubles with each further one.
 	RetryBase time.Duration `toml:"retry_base" default:"1s" min:"10ms" max:"1h"`
-	RetryMax  time.Duration `toml:"retry_max" default:"1m" min:"10ms" max:"1d"`
-	// The time between two polls of an account of [[watch]], which find mail without a hint. At
-	// most 100 accounts are polled in a second.
+	// The longest delay between two attempts.
+	RetryMax time.Duration `toml:"retry_max" default:"1m" min:"10ms" max:"1d"`
+	// How often each watched account is polled, to find mail for which no hint has arrived. At most
+	// 100 accounts are polled per second.
 	WatchInterval time.Duration `toml:"watch_interval" default:"5m" min:"1s" max:"1d"`
-	// The limit of backend connections for the accounts of [[watch]]. Each account reserves three, or
-	// without NOTIFY two and one for each mailbox. Further accounts rely on hints and polls.
+	// How many backend connections all watched accounts may use together. Each account reserves
+	// three, or without NOTIFY, two plus one per mailbox name or pattern. Further accounts rely on
+	// hints and polling.
 	WatchConnections int `toml:"watch_connections" default:"400" min:"0" max:"1000000" decides:"yes"`
 }
 
 // A Webhook is an HTTP server that receives events.
 type Webhook struct {
-	// The webhook's name: lower-case letters, digits and hyphens. After a change of name it counts
-	// as a new webhook, which receives only events from then on.
-	Name string `toml:"name" example:"crm"`
-	// https, or http for this machine. insecure = true allows http for other machines: the events
-	// are then sent without encryption.
-	URL      string `toml:"url" example:"https://crm.example.org/starling"`
-	Insecure bool   `toml:"insecure"`
-	// The authorities that may have signed the receiver's certificate (PEM); empty: the system's.
+	// The webhook's name, made of lower-case letters, digits and hyphens. If you change it, the
+	// webhook counts as new, and only receives events from then on.
+	Name string `toml:"name" required:"yes"`
+	// The URL to which events are posted. It must use HTTPS, unless the receiver is on this machine
+	// or you set `insecure`.
+	URL string `toml:"url" required:"yes"`
+	// Whether plain HTTP to another machine is allowed, which sends the events unencrypted.
+	Insecure bool `toml:"insecure"`
+	// A PEM file with the CAs that are trusted to sign the receiver's certificate. If it is empty,
+	// the system's CAs are used.
 	CAFile string `toml:"ca_file" path:"yes"`
-	// The key that signs the requests. The receiver needs it too. To create one:
-	//	 echo whsec_$(openssl rand -base64 32)
-	Secret string `toml:"secret" example:"whsec_AAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAA" secret:"yes"` // see Key
-	// Further headers, such as [{ name = "Authorization", value = "env:CRM_TOKEN" }].
+	// The key with which requests are signed, and which the receiver needs too. Generate one with
+	// `echo whsec_$(openssl rand -base64 32)`.
+	Secret string `toml:"secret" secret:"yes" required:"yes"` // see Key
+	// Additional HTTP headers for each request.
 	Headers []WebhookHeader `toml:"headers"`
-	// The events to send: such as "messages.added", "messages" or "mailbox.created"; empty: all
-	// except "delivery.accepted", which reports the mail that a proxy passes on by LMTP.
+	// The kinds of events to send, such as `"messages.added"`, `"messages"` or `"mailbox.created"`.
+	// An empty list selects all except `"delivery.accepted"`, which reports the mail that a proxy
+	// passes on by LMTP. See docs/reference/webhooks.md#kinds.
 	Kinds []string `toml:"kinds" empty:"all"` // see WebhookKinds
-	// The users whose events are sent, with patterns as in [[upstream]]; empty: all.
+	// The users whose events are sent, as patterns like those in `upstream.users`. An empty list
+	// selects all users.
 	Users []string `toml:"users" empty:"all"` // see Wants
-	// Send an event for each new message, with its sender, recipients, subject, preview and more.
+	// Whether each new message gets its own event, with its sender, recipients, subject and a
+	// preview.
 	Describe bool `toml:"describe"`
-	// Time limit of one request.
+	// How long the receiver may take to answer a request.
 	Timeout time.Duration `toml:"timeout" default:"10s" min:"100ms" max:"10m"`
-	// While the receiver is down, an event is sent events.attempts times, and then becomes a dead
-	// letter. true: events wait until the receiver is back, for at most events.backlog.
+	// Whether events wait for a receiver that is down, for up to `events.backlog`. Otherwise, each
+	// becomes a dead letter after `events.attempts`.
 	WaitForReceiver bool `toml:"wait_for_receiver"`
 }
 
 // A WebhookHeader is an additional header field of the requests.
 type WebhookHeader struct {
-	Name  string `toml:"name"`
+	// The name of the header, such as `"Authorization"`.
+	Name string `toml:"name" required:"yes"`
+	// The value of the header. Use `env:` or `file:` to keep a token out of the configuration.
 	Value string `toml:"value" secret:"yes"`
 }
 

@@ -2,6 +2,7 @@ package config
 
 import (
 	"os"
+	"regexp"
 	"strings"
 	"testing"
 )
@@ -42,4 +43,9 @@ func TestExample(t *testing.T) {
 			t.Errorf("%s: store %q, cluster %v", test.name, c.Store.Kind, c.Cluster.Enabled)
 		}
 	}
+}
+
+// uncomment activates the keys and tables that are commented out.
+func uncomment(doc []byte) []byte {
+	return regexp.MustCompile(`(?m)^#([a-z[])`).ReplaceAll(doc, []byte("$1"))
 }

@@ -13,21 +13,22 @@ import (
 
 // Admin configures the HTTP listener for health checks and metrics.
 type Admin struct {
-	// An HTTP listener for monitoring: /healthz, /readyz for load balancers, /metrics for
-	// Prometheus (docs/guides/monitoring.md). host:port, such as "127.0.0.1:8993"; empty: no
-	// listener. It has no password and no TLS, so do not use a public address.
+	// The address of the monitoring listener, such as `"127.0.0.1:8993"`. If it is empty, the
+	// listener is off. It has neither a password nor TLS, so do not use a public address.
 	Listen string `toml:"listen"`
-	// Addresses that may connect.
+	// The addresses that may connect to the monitoring listener.
 	Trusted []netip.Prefix `toml:"trusted" default:"127.0.0.0/8 ::1/128"`
-	// Offer Go's profiles below /debug/pprof/. A running profile slows the server down, and its
-	// result shows parts of the server's memory.
-	Pprof          bool `toml:"pprof"`
-	MaxConnections int  `toml:"max_connections" default:"20" min:"1" max:"10000"`
-	// Time limit for reading a request, and for writing its answer.
+	// Whether Go's profiles are served under `/debug/pprof/`. Profiling slows the server down, and
+	// its results reveal parts of the server's memory.
+	Pprof bool `toml:"pprof"`
+	// The maximum number of connections to the monitoring listener.
+	MaxConnections int `toml:"max_connections" default:"20" min:"1" max:"10000"`
+	// How long a client may take to send a request, and to read the response.
 	Timeout time.Duration `toml:"timeout" default:"10s" min:"100ms" max:"10m"`
-	// /readyz tests the store, waits up to probe_timeout, and reuses the result for probe_life.
+	// How long `/readyz` waits for its test of the store.
 	ProbeTimeout time.Duration `toml:"probe_timeout" default:"2s" min:"10ms" max:"1m"`
-	ProbeLife    time.Duration `toml:"probe_life" default:"1s" min:"0s" max:"1m"`
+	// How long `/readyz` reuses the result of its test of the store.
+	ProbeLife time.Duration `toml:"probe_life" default:"1s" min:"0s" max:"1m"`
 }
 
 // Private reports whether only this machine can reach the listener.
@@ -38,33 +39,37 @@ func (a Admin) Private() bool {
 
 // ACME configures certificates that the server gets and renews itself (RFC 8555).
 type ACME struct {
-	// The server gets a certificate for these domains from an authority with the protocol ACME,
-	// such as Let's Encrypt, and renews it (docs/guides/certificates.md). Empty: only tls.certificates.
-	// Turning ACME on or off needs a restart.
+	// The names for which Starling obtains a certificate. If the list is empty, ACME is off, and
+	// only `tls.certificates` is used. Turning ACME on or off needs a restart.
 	Domains []string `toml:"domains" reload:"yes"`
-	// The authority may send messages to this address. Empty: none.
+	// An optional address at which the CA can contact you.
 	Email string `toml:"email"`
-	// The URL of the authority. Let's Encrypt: "https://acme-v02.api.letsencrypt.org/directory".
+	// The CA's directory URL. For Let's Encrypt, it is
+	// `"https://acme-v02.api.letsencrypt.org/directory"`.
 	Directory string `toml:"directory"`
-	// Whether you accept the authority's terms, which is necessary.
+	// Whether you accept the CA's terms of service, which you must do to use ACME.
 	AcceptTerms bool `toml:"accept_terms"`
-	// The kind of certificate, by a name of the authority, such as "shortlived" of Let's Encrypt
-	// for 6 days. Empty: the authority's default.
+	// The CA's name for a type of certificate, such as Let's Encrypt's `"shortlived"`, which lasts
+	// 6 days. If it is empty, the CA chooses.
 	Profile string `toml:"profile"`
-	// Authorities for customers, such as ZeroSSL and Sectigo, show these two values in your account
-	// there (EAB KID and EAB HMAC key). Empty: the authority needs no such account.
-	EABKeyID   string `toml:"eab_kid"`
+	// The key ID for external account binding (EAB). CAs that only serve their customers, such as
+	// ZeroSSL and Sectigo, show it in your account.
+	EABKeyID string `toml:"eab_kid"`
+	// The HMAC key that belongs to `eab_kid`.
 	EABHMACKey string `toml:"eab_hmac_key" secret:"yes"`
-	// A PEM file with the authority of the directory's own certificate. Empty: those of the system.
+	// A PEM file with the CAs that are trusted to sign the certificate of the `directory` URL. If
+	// it is empty, the system's CAs are used.
 	CAFile string `toml:"ca_file" path:"yes"`
-	// The listener for HTTP-01 challenges. Port 80 of each domain must lead to it.
+	// The address on which Starling answers HTTP-01 challenges. Port 80 of each domain must lead to
+	// it.
 	Listen string `toml:"listen" default:":80"`
-	// A directory for the certificate that all nodes of a cluster share. Empty: PostgreSQL, or without
-	// it data_dir.
+	// A directory in which the nodes of a cluster share the certificate. If it is empty, the
+	// certificate is kept in PostgreSQL, or else in `server.data_dir`.
 	Folder string `toml:"folder" path:"yes"`
-	// Limits of the connections to this listener, and of the time for a request and for its answer.
-	MaxConnections int           `toml:"max_connections" default:"100" min:"1" max:"100000"`
-	Timeout        time.Duration `toml:"timeout" default:"10s" min:"100ms" max:"10m"`
+	// The maximum number of connections to the listener for challenges.
+	MaxConnections int `toml:"max_connections" default:"100" min:"1" max:"100000"`
+	// How long a client may take to send a request, and to read the response.
+	Timeout time.Duration `toml:"timeout" default:"10s" min:"100ms" max:"10m"`
 }
 
 // EABKey returns EABHMACKey in the form that ACME requires: Base64 for URLs, without padding. Some
@@ -93,58 +98,64 @@ func (c *Config) addACME(tree map[string]any) {
 
 // Autoconfig configures the HTTP listener that tells mail clients their settings.
 type Autoconfig struct {
-	// host:port, such as ":443"; empty: no listener.
+	// The address on which the settings are served, such as `":443"`. If it is empty,
+	// autoconfiguration is off.
 	Listen string `toml:"listen"`
-	// Use HTTPS with tls.certificates. Set this to false behind a web server that already does.
+	// Whether this listener uses HTTPS, with `tls.certificates`. Turn it off behind a web server
+	// that terminates TLS.
 	TLS bool `toml:"tls" default:"true"`
-	// The name of your mail service, which clients show. Empty: the host of imap.
+	// The name of your mail service, which clients display. If it is empty, they show the host in
+	// `imap`.
 	Name string `toml:"name"`
-	// The host and port of the IMAP server and of the MTA that accepts mail from clients, such as
-	// "mail.example.org:993" and "mail.example.org:465". implicit: TLS from the first byte, as on
-	// these ports. starttls: as on the ports 143 and 587.
-	IMAP          string `toml:"imap"`
-	IMAPTLS       string `toml:"imap_tls" default:"implicit" oneof:"implicit starttls"`
-	Submission    string `toml:"submission"`
+	// The IMAP server that clients should use, such as `"mail.example.org:993"`.
+	IMAP string `toml:"imap"`
+	// How clients should encrypt IMAP: `implicit` as on port 993, or `starttls` as on port 143.
+	IMAPTLS string `toml:"imap_tls" default:"implicit" oneof:"implicit starttls"`
+	// The server through which clients should send mail, such as `"mail.example.org:465"`.
+	Submission string `toml:"submission"`
+	// How clients should encrypt submission: `implicit` as on port 465, or `starttls` as on port
+	// 587.
 	SubmissionTLS string `toml:"submission_tls" default:"implicit" oneof:"implicit starttls"`
-	// How users log in: address (bob@example.org) or local-part (bob).
+	// Whether users log in with their whole address (`bob@example.org`) or only its local part
+	// (`bob`).
 	Login string `toml:"login" default:"address" oneof:"address local-part"`
-	// The number of connections at the same time. Further ones wait until one of them ends.
+	// The maximum number of connections to this listener. Further ones have to wait.
 	MaxConnections int `toml:"max_connections" default:"100" min:"1" max:"100000"`
-	// Time limit for reading a request, and for writing its answer.
+	// How long a client may take to send a request, and to read the response.
 	Timeout time.Duration `toml:"timeout" default:"10s" min:"100ms" max:"10m"`
 }
 
 // Console configures the web pages for administrators and users.
 type Console struct {
-	// Web pages on which administrators see the cluster, users and connections, and on which users
-	// change their passwords and manage their devices (docs/guides/console.md). host:port, such as
-	// ":8443"; empty: no such pages.
+	// The address of the console, such as `":8443"`. If it is empty, the console is off.
 	Listen string `toml:"listen"`
-	// Use HTTPS with tls.certificates. false is possible only on a loopback address, for a web
-	// server on the same machine that uses HTTPS itself.
+	// Whether the console uses HTTPS, with `tls.certificates`. You can only turn it off on a
+	// loopback address, behind a web server that terminates TLS.
 	TLS bool `toml:"tls" default:"true"`
-	// The administrator of a node with store.kind = "none", which has no users of its own. No mail
-	// server verifies this login, so it also works while all of them are down.
-	AdminUser     string `toml:"admin_user"`
+	// The administrator's login name on a node with `store.kind = "none"`, which has no users of
+	// its own. No backend verifies this login, so it also works while all of them are down.
+	AdminUser string `toml:"admin_user"`
+	// The password of `admin_user`.
 	AdminPassword string `toml:"admin_password" secret:"yes"`
-	// Addresses from which administrators may see and change other users: by default private
-	// networks. From other addresses they can only manage their own account.
+	// The addresses from which administrators may see and change other users. From anywhere else,
+	// they can only manage their own account.
 	AdminsFrom []netip.Prefix `toml:"admins_from" default:"127.0.0.0/8 ::1/128 10.0.0.0/8 172.16.0.0/12 192.168.0.0/16 fc00::/7"`
-	// Addresses of web servers in front of these pages (reverse proxies). They must add the
-	// client's address to the header field X-Forwarded-For.
+	// The addresses of reverse proxies in front of the console. They must add the browser's address
+	// to `X-Forwarded-For`.
 	Proxies []netip.Prefix `toml:"proxies"`
-	// A login ends after this time without a request, and after max_login in any case. A user can
-	// have max_logins at the same time; a further one ends the oldest.
+	// How long a console login lasts without a request.
 	IdleTimeout time.Duration `toml:"idle_timeout" default:"30m" min:"1m" max:"1d"`
-	MaxLogin    time.Duration `toml:"max_login" default:"8h" min:"1m" max:"30d"`
-	MaxLogins   int           `toml:"max_logins" default:"10" min:"1" max:"1000"`
-	// The smallest number of characters in a password that users choose here, and the largest
-	// number of app passwords that they can give themselves.
-	MinPassword     int `toml:"min_password" default:"10" min:"1" max:"1024" decides:"yes"`
-	MaxAppPasswords int `toml:"max_app_passwords" default:"50" min:"0" max:"1000"`
-	// The number of connections at the same time. Further ones wait until one of them ends.
+	// How long a console login lasts at most, even if it is in use.
+	MaxLogin time.Duration `toml:"max_login" default:"8h" min:"1m" max:"30d"`
+	// How many console logins a user may have at the same time. A further one ends the oldest.
+	MaxLogins int `toml:"max_logins" default:"10" min:"1" max:"1000"`
+	// The minimum number of characters in a password that users choose in the console.
+	MinPassword int `toml:"min_password" default:"10" min:"1" max:"1024" decides:"yes"`
+	// How many app passwords users may create for themselves.
+	MaxAppPasswords int `toml:"max_app_passwords" default:"50" min:"0" max:"1000" decides:"yes"`
+	// The maximum number of connections to the console. Further ones have to wait.
 	MaxConnections int `toml:"max_connections" default:"200" min:"1" max:"100000"`
-	// Time limit for reading a request, and for writing its answer.
+	// How long a client may take to send a request, and to read the response.
 	Timeout time.Duration `toml:"timeout" default:"30s" min:"100ms" max:"10m"`
 }
 

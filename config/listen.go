@@ -13,42 +13,47 @@ import (
 
 // Server configures the process itself.
 type Server struct {
-	// The name in Received headers and in LMTP's greeting. Empty: the machine's host name.
+	// The name that Starling uses in Received headers and in its LMTP greeting. If it is empty, the
+	// machine's host name is used.
 	Hostname string `toml:"hostname"`
-	// The text that greets IMAP, POP3, ManageSieve and submission clients. Empty: "Starling ready" for
-	// IMAP, and the host name for the others.
+	// The text that greets IMAP, POP3, ManageSieve and submission clients. If it is empty, IMAP
+	// clients see "Starling ready", and the others see the host name.
 	Greeting string `toml:"greeting" reload:"yes"`
-	// The directory of the mail and all other data. A relative path starts at the directory of this
-	// file; every other relative path below starts at data_dir.
+	// The directory in which the node keeps its mail and all other data. A relative path starts at
+	// the directory of the configuration file. All other relative paths start at this directory.
 	DataDir string `toml:"data_dir" default:"/var/lib/imapd"`
-	// The socket through which subcommands (imapd user, import ...) reach the running server. It
-	// gives full control of the server; its mode is 0600.
+	// The Unix socket through which commands such as `imapd status` reach the running server. It
+	// gives full control of the server, so its mode is 0600.
 	ControlSocket string `toml:"control_socket" default:"control.sock" path:"yes"`
-	// debug, info, warn or error.
+	// The lowest severity that is written to the log.
 	LogLevel string `toml:"log_level" default:"info" oneof:"debug info warn error" reload:"yes"`
-	// console (for people), json (for machines), or auto: console on a terminal, otherwise json.
+	// The format of the log: `console` is meant for people, and `json` for programs. With `auto`,
+	// Starling uses `console` on a terminal and `json` elsewhere.
 	LogFormat string `toml:"log_format" default:"auto" oneof:"auto console json"`
-	// How long a reload, a drain, a move, a migration or a shutdown waits for work that a client cannot
-	// safely repeat, such as a MOVE or a delivery (docs/reference/ending-sessions.md).
+	// How long a reload, a drain, a move, a migration or a shutdown waits for work that a client
+	// cannot safely repeat, such as a MOVE or a delivery. See docs/reference/ending-sessions.md.
 	GracePeriod time.Duration `toml:"grace_period" default:"30s" min:"5s" max:"1h" reload:"yes" decides:"yes"`
-	// How long a shutdown waits for any running work, even if grace_period is longer. 0s: it waits
-	// grace_period for work that cannot be repeated, and 5 seconds for everything else.
+	// How long a shutdown waits for any running work, even if `grace_period` is longer. With
+	// `"0s"`, it waits `grace_period` for work that cannot be repeated, and 5 seconds for
+	// everything else.
 	ShutdownLimit time.Duration `toml:"shutdown_timeout" min:"0s" max:"10m"`
 	// ShutdownTimeout is the time for each part of a node to stop: ShutdownLimit, or else 5 seconds.
 	ShutdownTimeout time.Duration `toml:"-" default:"5s"`
-	// How "imapd cluster drain" moves clients off this node: /readyz immediately returns 503, so
-	// that load balancers notice. After drain_delay the node refuses new connections and mail, and
-	// sends BYE to drain_group clients every drain_every.
+	// How long a node keeps accepting connections and mail after `imapd cluster drain`. `/readyz`
+	// returns 503 immediately, so this gives load balancers time to notice.
 	DrainDelay time.Duration `toml:"drain_delay" default:"10s" min:"0s" max:"1h" reload:"yes"`
-	DrainGroup int           `toml:"drain_group" default:"50" min:"1" max:"1000000" reload:"yes"`
+	// How many clients a draining node disconnects at a time.
+	DrainGroup int `toml:"drain_group" default:"50" min:"1" max:"1000000" reload:"yes"`
+	// How long a draining node pauses between two groups of clients.
 	DrainEvery time.Duration `toml:"drain_every" default:"1s" min:"1ms" max:"10m" reload:"yes"`
-	// SIGTERM first drains the node, for at most this time, including drain_delay. Nodes that drain
-	// together then share drain_group, and groups are larger if the time is too short. 0s: all
-	// clients get BYE at once. The service manager must wait for this time and the shutdown.
+	// How long the node may spend draining after SIGTERM, including `drain_delay`. Nodes that drain
+	// together share `drain_group`, and the groups grow if the time is too short. With `"0s"`, the
+	// node stops without draining. Your service manager must allow for this time plus the shutdown.
 	DrainOnStop time.Duration `toml:"drain_on_stop" min:"0s" max:"1d" reload:"yes"`
-	// Open files reserved for the store, delivery, other nodes and administration. Clients may use
-	// all other files that the system allows (ulimit -n, LimitNOFILE=). If none is left when a new
-	// client connects, the server closes the oldest connection that has not logged in.
+	// How many file descriptors are set aside for the store, deliveries, other nodes and
+	// administration. Clients may use the rest of the system's limit (`ulimit -n` or
+	// `LimitNOFILE`). If none is left for a new client, Starling closes the oldest connection that
+	// has not logged in.
 	ReservedFiles int `toml:"reserved_files" default:"1000" min:"0" max:"1000000"`
 }
 
@@ -79,19 +84,20 @@ func isPassthrough(protocol string) bool {
 
 // A Listen is an address on which the server accepts connections.
 type Listen struct {
-	// host:port, :port for all addresses, or unix: and the path of a socket.
-	Address string `toml:"address"`
-	// imap (with STARTTLS), imaps (TLS from the first byte), lmtp, or sasl: a socket that Postfix
-	// and Exim use to verify passwords (docs/guides/postfix.md). pop3, pop3s, managesieve,
-	// submission and submissions pass their clients to the users' own servers
-	// (docs/guides/protocols.md).
-	Protocol string `toml:"protocol" oneof:"imap imaps lmtp sasl pop3 pop3s managesieve submission submissions"`
-	// Proxies whose connections must begin with a PROXY protocol header (v1 or v2), such as
-	// ["10.0.0.1/32", "fd00::/8"]. Other clients must not send one.
+	// The address to listen on: `host:port`, `:port` for all of the machine's addresses, or
+	// `unix:PATH` for a Unix socket. Only `lmtp` and `sasl` can use Unix sockets.
+	Address string `toml:"address" required:"yes"`
+	// The protocol of this listener. `imaps`, `pop3s` and `submissions` use implicit TLS, and the
+	// other protocols for mail clients offer STARTTLS. An MTA uses `lmtp` to deliver mail, and
+	// `sasl` to verify passwords. POP3, ManageSieve and submission clients are passed on to the
+	// user's backend. See docs/guides/protocols.md.
+	Protocol string `toml:"protocol" oneof:"imap imaps lmtp sasl pop3 pop3s managesieve submission submissions" required:"yes"`
+	// The load balancers whose connections must begin with a PROXY protocol header (v1 or v2), for
+	// example `["10.0.0.1/32"]`. Other clients must not send one.
 	ProxyFrom []netip.Prefix `toml:"proxy_from"`
-	// The mode of a Unix socket. An MTA that runs as another user needs write access: "0660" in a
-	// directory with that user's group and the setgid bit, or "0666" in a directory that only the
-	// MTA may enter.
+	// The permissions of a Unix socket, which are `"0600"` if this is empty. An MTA that runs as
+	// another user needs write access. Use `"0660"` in a directory that has the MTA's group and the
+	// setgid bit, or `"0666"` in a directory that only the MTA may enter.
 	SocketMode string `toml:"socket_mode"`
 }
 
@@ -117,34 +123,36 @@ func (l Listen) Mode() (fs.FileMode, error) {
 
 // TLS configures TLS for IMAP clients.
 type TLS struct {
-	// One or more pairs of PEM files. The server name that the client sends (SNI) selects the pair;
-	// the first pair is the default. An empty list disables TLS and STARTTLS. Starling reads the
-	// files again when they change, and at SIGHUP. Turning TLS on or off needs a restart. A pair with
-	// "*" in its paths is a pattern, which stands for all matching files (docs/guides/certificates.md).
+	// The server's certificates, as pairs of PEM files. The name that a client asks for (SNI)
+	// selects the pair, and the first pair is the default. A pair with `*` in its paths stands for
+	// all matching files. Starling reads the files again when they change. An empty list disables
+	// TLS and STARTTLS, but turning TLS on or off needs a restart.
+	// If you set `acme.domains`, the default pair is not used.
 	Certificates []Certificate `toml:"certificates" reload:"yes"`
-	// The lowest TLS version that clients may use, on all listeners with these certificates: "1.2" or
-	// "1.3".
+	// The lowest TLS version that clients may use, on all listeners that have these certificates.
 	MinVersion string `toml:"min_version" default:"1.2" oneof:"1.2 1.3" reload:"yes"`
-	// Further cipher suites of TLS 1.2 for old clients without AES-GCM and ChaCha20, by their IANA
-	// names: ["TLS_ECDHE_RSA_WITH_AES_128_CBC_SHA"].
+	// Additional TLS 1.2 cipher suites for old clients that support neither AES-GCM nor ChaCha20.
+	// Use their IANA names, for example `["TLS_ECDHE_RSA_WITH_AES_128_CBC_SHA"]`.
 	ExtraCiphers []string `toml:"extra_ciphers"`
-	// Let users log in with certificates instead of passwords: a PEM file with the certificate
-	// authorities of these certificates, and another with lists of revoked certificates. Empty: no
-	// such logins. Starling reads the files again when they change, and at SIGHUP. Other paths need
-	// a restart.
-	ClientCA  string `toml:"client_ca" path:"yes"`
+	// A PEM file with the CAs of client certificates. Setting it lets users log in with a
+	// certificate instead of a password. Changes to the file's content apply without a restart.
+	ClientCA string `toml:"client_ca" path:"yes"`
+	// A file with the revocation lists of the CAs in `client_ca`. Changes to the file's content
+	// apply without a restart.
 	ClientCRL string `toml:"client_crl" path:"yes"`
-	// The field of a certificate with the user's login name or alias: email, common-name or uid.
+	// The field of a client certificate that contains the user's login name or alias.
 	ClientUser string `toml:"client_user" default:"email" oneof:"email common-name uid"`
-	// The log warns once a day of a certificate that will expire within this time
-	// (docs/guides/certificates.md).
+	// How long before a certificate expires Starling begins to log a daily warning. For short-lived
+	// certificates, the warnings begin when a quarter of the lifetime is left.
 	ExpiryWarning time.Duration `toml:"expiry_warning" default:"20d" min:"1d" max:"3650d"`
 }
 
 // A Certificate names two PEM files.
 type Certificate struct {
-	Cert string `toml:"cert" path:"yes"` // the certificate chain, beginning with the server's certificate
-	Key  string `toml:"key" path:"yes"`
+	// The file with the server's certificate, followed by the intermediate certificates.
+	Cert string `toml:"cert" path:"yes" required:"yes"`
+	// The file with the certificate's private key.
+	Key string `toml:"key" path:"yes" required:"yes"`
 }
 
 func (d *decoder) checkServer(s *Server) {

@@ -91,9 +91,6 @@ func TestManualExamples(t *testing.T) {
 // TestHarmlessExamples checks the lines whose absence shows only in production.
 func TestHarmlessExamples(t *testing.T) {
 	for _, page := range manualPages(t) {
-		if page == referencePage { // it shows the defaults
-			continue
-		}
 		for _, block := range docstest.Blocks(t, page) {
 			upstreams := strings.Count("\n"+block.Text, "\n[[upstream]]\n")
 			if strings.Count(block.Text, "keep_separator = true") < upstreams {

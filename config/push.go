@@ -4,19 +4,20 @@ import "fmt"
 
 // Push configures notices on phones.
 type Push struct {
-	// The only servers of ntfy and of Gotify to which users may have notices sent, such as
-	// ["https://ntfy.example.org"].
-	Ntfy   []string `toml:"ntfy"`
+	// The ntfy servers to which users may have notifications sent, such as
+	// `["https://ntfy.example.org"]`.
+	Ntfy []string `toml:"ntfy"`
+	// The Gotify servers to which users may have notifications sent.
 	Gotify []string `toml:"gotify"`
-	// A file with Apple's certificate for pushes to Apple Mail, and with its key (PEM). With it,
-	// clients are offered XAPPLEPUSHSERVICE. The server notices a new file by itself.
+	// A PEM file with your push certificate for Apple Mail and its key. If it is set, clients are
+	// offered XAPPLEPUSHSERVICE. Starling picks up a renewed file by itself.
 	AppleCertificate string `toml:"apple_certificate" path:"yes"`
-	// The address of Apple's push service.
+	// The URL of Apple's push service.
 	AppleURL string `toml:"apple_url" default:"https://api.push.apple.com"`
-	// The authorities that may have signed the certificates of all these servers (PEM); empty: the
-	// system's.
+	// A PEM file with the CAs that are trusted to sign the certificates of all push servers. If it
+	// is empty, the system's CAs are used.
 	CAFile string `toml:"ca_file" path:"yes"`
-	// true allows http for other machines: notices are then sent without encryption.
+	// Whether plain HTTP to another machine is allowed, which sends the notifications unencrypted.
 	Insecure bool `toml:"insecure"`
 }
 

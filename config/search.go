@@ -15,59 +15,65 @@ const EngineOpenSearch = "opensearch"
 
 // Search configures the index with which the command SEARCH finds text (docs/guides/search.md).
 type Search struct {
-	// Whether there is an index of the text of messages. Without an index, SEARCH reads all
-	// messages. The index takes about half as many bytes as the text (docs/guides/search.md).
+	// Whether Starling indexes the text of messages, which takes about half as much space as the
+	// text. Without an index, SEARCH reads every message.
 	Index bool `toml:"index" default:"true"`
-	// "builtin" stores the index in the mail store. "opensearch" stores it in OpenSearch or
-	// Elasticsearch, for installations that already run one of them. The built-in index is smaller,
-	// and usually the better choice.
+	// Where the index is kept. `builtin` keeps it in the mail store, which takes less space and is
+	// usually the better choice. `opensearch` is for sites that already run OpenSearch or
+	// Elasticsearch.
 	Engine string `toml:"engine" default:"builtin" oneof:"builtin opensearch"`
-	// The largest number of messages that a node adds to the index in a second; 0: no limit.
+	// How many messages a node may index per second. 0 removes the limit.
 	Rate int `toml:"rate" default:"500" min:"0" max:"1000000"`
-	// Memory for the results of searches. If a client repeats a search, the server then reads only
-	// the new messages and the earlier matches. Results are not kept if there is an extractor. 0:
-	// never.
+	// How much memory is used to cache search results, so that a repeated search only reads the new
+	// messages and the earlier matches. `"0"` disables the cache, and so does an `extractor`.
 	Cache Size `toml:"cache" default:"8MiB" min:"0" max:"1GiB"`
-	// A program that extracts the text of attachments, with its arguments, such as ["pdftotext",
-	// "-", "-"]. The program reads an attachment from standard input and writes UTF-8 text to
-	// standard output. Empty: attachments are not searched.
+	// A program that extracts text from attachments, with its arguments, such as
+	// `["pdftotext", "-", "-"]`. It must read the attachment from standard input and write UTF-8 to
+	// standard output. Without one, attachments are not searched.
 	Extractor []string `toml:"extractor" spaces:"yes"`
-	// The content types of the attachments for this program, such as "application/pdf" or
-	// "application/*".
+	// The content types that are passed to the extractor, such as `"application/pdf"` or
+	// `"application/*"`.
 	ExtractorTypes []string `toml:"extractor_types" default:"application/pdf"`
-	// Limits for one attachment: the time of the program, the size of the attachment, and the size
-	// of its text. The last key limits the programs that run at the same time.
+	// How long the extractor may run for one attachment.
 	ExtractorTimeout time.Duration `toml:"extractor_timeout" default:"20s" min:"100ms" max:"10m"`
-	ExtractorInput   Size          `toml:"extractor_input" default:"32MiB" min:"1KiB" max:"1GiB"`
-	ExtractorOutput  Size          `toml:"extractor_output" default:"1MiB" min:"1KiB" max:"64MiB"`
-	ExtractorsAtOnce int           `toml:"extractors_at_once" default:"1" min:"1" max:"1000"`
+	// The largest attachment that is passed to the extractor.
+	ExtractorInput Size `toml:"extractor_input" default:"32MiB" min:"1KiB" max:"1GiB"`
+	// The maximum amount of text that is taken from one attachment.
+	ExtractorOutput Size `toml:"extractor_output" default:"1MiB" min:"1KiB" max:"64MiB"`
+	// How many extractors may run at the same time.
+	ExtractorsAtOnce int `toml:"extractors_at_once" default:"1" min:"1" max:"1000"`
 
-	// For engine = "opensearch" only.
+	// These settings apply with `search.engine = "opensearch"`.
 	OpenSearch OpenSearch `toml:"opensearch"`
 }
 
 // OpenSearch configures the connection to the OpenSearch or Elasticsearch server that has the
 // search index.
 type OpenSearch struct {
-	// https, or http for this machine. insecure = true allows http for other machines: the text of
-	// all mail is then sent without encryption.
-	URL      string `toml:"url" default:"http://127.0.0.1:9200"`
-	Insecure bool   `toml:"insecure"`
-	// The authorities that may have signed the server's certificate (PEM); empty: the system's.
+	// The server's URL. It must use HTTPS, unless the server is on this machine or you set
+	// `insecure`.
+	URL string `toml:"url" default:"http://127.0.0.1:9200"`
+	// Whether plain HTTP to another machine is allowed, which sends the text of all mail
+	// unencrypted.
+	Insecure bool `toml:"insecure"`
+	// A PEM file with the CAs that are trusted to sign the server's certificate. If it is empty,
+	// the system's CAs are used.
 	CAFile string `toml:"ca_file" path:"yes"`
-	// Either a user with a password, or an API key, or neither.
-	User     string `toml:"user"`
+	// The user name with which Starling authenticates, if the server requires one.
+	User string `toml:"user"`
+	// The password of `user`.
 	Password string `toml:"password" secret:"yes"`
-	APIKey   string `toml:"api_key" secret:"yes"`
-	// The beginning of the index's name. Installations that share a server need different names.
+	// An API key, to use instead of `user` and `password`.
+	APIKey string `toml:"api_key" secret:"yes"`
+	// The prefix of the index's name. Installations that share a server need different prefixes.
 	Index string `toml:"index" default:"starling"`
-	// The number of shards of a new index in the engine. Use one for each 30 GB. These shards have
-	// nothing to do with store.shards.
+	// How many shards a new index gets; use one for every 30 GB. They are unrelated to
+	// `store.shards`.
 	Shards int `toml:"shards" default:"4" min:"1" max:"1000"`
-	// A search waits this long for an answer. Then it reads the messages itself.
+	// How long a search waits for the server before it reads the messages itself.
 	Timeout time.Duration `toml:"timeout" default:"3s" min:"10ms" max:"5m"`
-	// The largest size of a request. The server must allow this size too. Messages that do not fit
-	// into a request are not indexed, so each search reads them.
+	// The maximum size of a request, which the server must allow too. Messages that do not fit are
+	// not indexed, so every search has to read them.
 	Request Size `toml:"request_size" default:"5MiB" min:"64KiB" max:"1GiB"`
 }
 

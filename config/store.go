@@ -15,120 +15,130 @@ const (
 
 // Store configures the storage of the mail.
 type Store struct {
-	// sqlite: the embedded store, for one node. postgres: a PostgreSQL database, which several
-	// nodes may share (see [cluster]). none: all users and mail are on backends.
+	// Where the node keeps mail. `sqlite` is the embedded store for a single node, and `postgres`
+	// is a database that several nodes can share. Choose `none` for a proxy whose users are all on
+	// backends.
 	Kind string `toml:"kind" default:"sqlite" oneof:"sqlite postgres none"`
-	// Messages up to the size inline are stored in the database, larger ones in files of their own.
-	// With compress, messages are compressed, and the recipients of one delivery share the file of
-	// a large message (postgres: see "imapd help store-format").
-	Inline   Size `toml:"inline" default:"64KiB" min:"1KiB" max:"1MiB"`
+	// Messages up to this size are stored in the database, and larger ones in separate files.
+	Inline Size `toml:"inline" default:"64KiB" min:"1KiB" max:"1MiB"`
+	// Whether messages are compressed, and the recipients of one delivery share the file of a large
+	// message. For PostgreSQL, see also `imapd help store-format`.
 	Compress bool `toml:"compress" default:"true"`
-	// sqlite: the number of connections for reading, the page cache of each, and the writer's page
-	// cache. The state of mailboxes that clients have lately asked for may take as much memory as
-	// one cache for reading.
-	Readers     int  `toml:"readers" default:"4" min:"1" max:"1000"`
+	// How many connections the embedded store uses for reading.
+	Readers int `toml:"readers" default:"4" min:"1" max:"1000"`
+	// The page cache of each reading connection of the embedded store. The state of recently used
+	// mailboxes may take as much memory as one of these caches.
 	ReaderCache Size `toml:"reader_cache" default:"4MiB" min:"64KiB" max:"64GiB"`
+	// The page cache of the embedded store's writer.
 	WriterCache Size `toml:"writer_cache" default:"16MiB" min:"64KiB" max:"64GiB"`
-	// sqlite: disk space that is reserved, and released when the disk is full, so that users can
-	// still delete mail. 0: none.
+	// How much disk space the embedded store sets aside and releases when the disk is full, so that
+	// users can still delete mail. `"0"` reserves nothing.
 	Reserve Size `toml:"reserve" default:"32MiB" min:"0" max:"10GiB"`
-	// sqlite: largest database that the server copies before it converts the store after an
-	// upgrade, so that you can return to the earlier version (docs/guides/store-upgrade.md). 0: no copy.
+	// The largest embedded database that Starling copies before an upgrade converts it, so that you
+	// can roll back. With `"0"`, it makes no copy. See docs/guides/store-upgrade.md.
 	UpgradeCopy Size `toml:"upgrade_copy" default:"10GiB" min:"0" max:"100TiB"`
-	// How long to keep the log of events, and the log of expunged messages. With the latter,
-	// QRESYNC clients learn of expunged messages without listing the mailbox. postgres keeps events
-	// up to a seventh longer, because it deletes them in partitions.
-	FeedRetention    time.Duration `toml:"feed_retention" default:"7d" min:"1h" max:"3650d"`
+	// How long the store keeps its log of events. PostgreSQL keeps them up to a seventh longer,
+	// because it drops whole partitions.
+	FeedRetention time.Duration `toml:"feed_retention" default:"7d" min:"1h" max:"3650d"`
+	// How long the store remembers which messages were expunged, so that QRESYNC clients can catch
+	// up without listing the mailbox.
 	ExpungeRetention time.Duration `toml:"expunge_retention" default:"90d" min:"1h" max:"3650d"`
-	// How long "imapd user restore" can bring back a removed user with all mail. "0s": a removed
-	// user's mail is deleted immediately.
+	// How long `imapd user restore` can bring back a removed user with all their mail. With `"0s"`,
+	// the mail is deleted immediately.
 	RemovedRetention time.Duration `toml:"removed_retention" default:"7d" min:"0s" max:"3650d" decides:"yes" deletes:"yes"`
-	// How long "imapd mail restore" can bring back deleted messages and deleted mailboxes. Until
-	// then they need disk space, but do not count towards the quota: if users delete 1 GB a day,
-	// this is 14 GB. A user has at most as much deleted mail as the quota allows for other mail, or
-	// 1 GiB if that is more. On a full disk, the embedded store deletes the oldest for good. "0s":
-	// deleted mail cannot be restored.
+	// How long `imapd mail restore` can bring back deleted messages and mailboxes; `"0s"` turns
+	// this off. They take disk space meanwhile, but do not count towards the quota. Each user can
+	// have as much deleted mail as their quota, or 1 GiB if that is more. When the disk is full,
+	// the embedded store erases the oldest.
 	DeletedRetention time.Duration `toml:"deleted_retention" default:"14d" min:"0s" max:"3650d" decides:"yes" deletes:"yes"`
-	// Limits: mailboxes of an account, keywords in use in a mailbox, messages in one COPY or MOVE.
+	// The maximum number of mailboxes in one account.
 	MaxMailboxes int `toml:"max_mailboxes" default:"10000" min:"1" max:"10000000"`
-	MaxKeywords  int `toml:"max_keywords" default:"200" min:"1" max:"10000"`
-	MaxCopy      int `toml:"max_copy" default:"100000" min:"1" max:"10000000"`
-	// Limits in bytes: one keyword, and all keywords of one message.
+	// The maximum number of different keywords in use in one mailbox.
+	MaxKeywords int `toml:"max_keywords" default:"200" min:"1" max:"10000"`
+	// The maximum number of messages in one COPY or MOVE.
+	MaxCopy int `toml:"max_copy" default:"100000" min:"1" max:"10000000"`
+	// The maximum length of one keyword, in bytes.
 	KeywordLength int `toml:"keyword_length" default:"255" min:"20" max:"10000"`
-	KeywordSize   int `toml:"keyword_size" default:"2000" min:"100" max:"100000"`
-	// Limit for the annotations that clients store in an account with METADATA: names and values of
-	// all of its mailboxes together. One value may be as long as imap.max_literal.
+	// The maximum length of all keywords of one message together, in bytes.
+	KeywordSize int `toml:"keyword_size" default:"2000" min:"100" max:"100000"`
+	// How much METADATA clients may store in one account, counting the names and values of all its
+	// mailboxes. A single value is limited by `imap.max_literal`.
 	AnnotationSize Size `toml:"annotation_size" default:"1MiB" min:"16KiB" max:"64MiB"`
-	// Limits for parsing MIME: the depth of nested parts, and the number of parts in a message.
-	// Parts beyond these limits are treated as text.
+	// How deeply MIME parts may be nested. Deeper parts are treated as text.
 	MaxDepth int `toml:"max_depth" default:"100" min:"10" max:"1000"`
+	// How many MIME parts of one message are parsed. Further parts are treated as text.
 	MaxParts int `toml:"max_parts" default:"10000" min:"100" max:"1000000"`
-	// Several databases instead of store.postgres.dsn, each with some of the accounts. The first
-	// one also contains the directory, which records the database of each account. To change from
-	// one database to several, stop all nodes, and make the old store.postgres.dsn the first of the
-	// list. Further databases can be added at the end at any time (docs/guides/postgresql.md#shard-accounts-over-several-databases).
-	//	   [[store.shards]]
-	//	   name = "a"            # lower-case letters, digits and hyphens; it cannot be changed
-	//	   dsn = "file:/etc/imapd/dsn-a"
-	//	   connections = 16      # default: as in [store.postgres], whose other keys apply to all shards
-	//	   closed = false        # true: no new accounts
+	// These tables spread the accounts over several databases, and replace `store.postgres.dsn`.
+	// The first database also records where each account is. To begin sharding, stop all nodes and
+	// make the existing database the first shard. You can append further ones at any time. See
+	// docs/guides/postgresql.md.
 	Shards []Shard `toml:"shards"`
 
+	// These settings apply with `store.kind = "postgres"`, and to all shards. See
+	// docs/guides/postgresql.md.
 	Postgres Postgres `toml:"postgres"`
+	// These settings tune a store that has `store.shards`.
 	Sharding Sharding `toml:"sharding"`
-	// S3-compatible storage for messages larger than inline, instead of store.postgres.blobs.
+	// With PostgreSQL, messages larger than `store.inline` can be kept in S3-compatible storage
+	// instead of `store.postgres.blobs`.
 	S3 S3 `toml:"s3"`
 }
 
 // Postgres configures the store of kind StorePostgres.
 type Postgres struct {
-	// The database: a URL or key=value pairs in the format of libpq, such as
-	// "postgres://imapd:secret@db.example.org/mail". "env:" or "file:" keeps the password out of
-	// this file.
+	// The database, as a libpq URL or `key=value` pairs, such as
+	// `"postgres://imapd:secret@db.example.org/mail"`. Use `env:` or `file:` to keep the password
+	// out of the configuration.
 	DSN string `toml:"dsn" secret:"yes"`
-	// Maximum number of connections to the database. PgBouncer, if there is one, needs as many for
-	// each node (default_pool_size).
+	// The maximum number of connections from this node to the database. If you use PgBouncer, its
+	// `default_pool_size` must allow this many for each node.
 	Connections int `toml:"connections" default:"16" min:"1" max:"10000"`
-	// The time limit of one transaction, including the wait for a connection and for locks. It is
-	// also the statement_timeout and lock_timeout of connections, unless dsn sets them.
+	// How long a transaction may take, including the wait for a connection and for locks. It is
+	// also used as `statement_timeout` and `lock_timeout`, unless `dsn` sets them.
 	Timeout time.Duration `toml:"timeout" default:"30s" min:"100ms" max:"10m"`
-	// If the answer to a COMMIT is lost, the node asks the database for the outcome, for up to this
-	// time.
+	// How long a node keeps asking the database for the outcome of a COMMIT whose answer was lost.
 	ResolveTimeout time.Duration `toml:"resolve_timeout" default:"10s" min:"100ms" max:"10m"`
-	// If a node freezes during a transaction, for example because its virtual machine is paused,
-	// other nodes wait for its locks. After this time the database ends the transaction.
+	// How long the database waits before it ends the transaction of a frozen node, such as a paused
+	// virtual machine. Other nodes wait for its locks until then.
 	StallTimeout time.Duration `toml:"stall_timeout" default:"3s" min:"500ms" max:"10m"`
-	// How long "imapd serve" waits at its start for an unreachable database or object store. After
-	// errors that waiting cannot solve, such as a wrong password, it exits immediately.
+	// How long `imapd serve` waits at startup for an unreachable database or object store. It exits
+	// immediately on errors that waiting cannot fix, such as a wrong password.
 	StartWait time.Duration `toml:"start_wait" default:"5m" min:"0s" max:"1d"`
-	// The directory of messages larger than inline. In a cluster all nodes must share it, such as an
-	// NFS mount. Empty: these messages are in the object store of [store.s3]. If that is empty too,
-	// they are in the directory blobs of data_dir, which is enough for a single node.
+	// The directory for messages larger than `store.inline`. All nodes of a cluster must share it,
+	// for example over NFS. If it is empty, these messages go to `store.s3`, or else to `blobs/` in
+	// the data directory, which is enough for a single node.
 	Blobs string `toml:"blobs" path:"yes"`
-	// When large messages are deleted: body_grace after they were expunged, so that clients can
-	// finish reading them. If a node died before it could add a stored message to a mailbox, the
-	// message is put in quarantine after orphan_age, and deleted 30 days later.
+	// How long the file of a large message outlives the message, so that clients can finish reading
+	// it.
 	BodyGrace time.Duration `toml:"body_grace" default:"10m" min:"1s" max:"30d"`
+	// How old a file without a message must be before it is quarantined, to be deleted 30 days
+	// later. Such files remain if a node dies while it stores a message.
 	OrphanAge time.Duration `toml:"orphan_age" default:"2d" min:"1h" max:"365d"`
 }
 
 // A Shard is one of several databases of a store of kind StorePostgres. Its DSN replaces
 // Postgres.DSN. The other fields of Postgres apply to all shards.
 type Shard struct {
-	Name        string `toml:"name"`
-	DSN         string `toml:"dsn" secret:"yes"`
-	Connections int    `toml:"connections" min:"1" max:"10000"` // 0: Postgres.Connections
-	Closed      bool   `toml:"closed"`                          // new accounts go to other shards
+	// The name of the shard, made of lower-case letters, digits and hyphens. It cannot be changed
+	// later.
+	Name string `toml:"name" required:"yes"`
+	// The shard's database, in the format of `store.postgres.dsn`.
+	DSN string `toml:"dsn" secret:"yes" required:"yes"`
+	// The maximum number of connections to this shard. If you leave it out,
+	// `store.postgres.connections` applies.
+	Connections int `toml:"connections" min:"1" max:"10000"`
+	// Whether new accounts are kept off this shard.
+	Closed bool `toml:"closed"`
 }
 
 // Sharding configures a store that consists of several Shards.
 type Sharding struct {
-	// A node remembers which shard has an account, a mailbox or a user name. This is the maximum
-	// number of each that it remembers; one takes about 100 bytes.
+	// For how many accounts, mailboxes and user names, each, a node caches the shard. An entry
+	// takes about 100 bytes.
 	Remember int `toml:"remember" default:"100000" min:"100" max:"100000000"`
-	// How long to wait before an unreachable shard is asked for its events again.
+	// How long a node waits before it asks an unreachable shard for its events again.
 	RetryAfter time.Duration `toml:"retry_after" default:"1s" min:"100ms" max:"1m"`
-	// How long to wait for each shard when the events of all shards are read.
+	// How long a node waits for each shard when it reads the events of all shards.
 	FeedTimeout time.Duration `toml:"feed_timeout" default:"1s" min:"100ms" max:"1m"`
 	// How long writes to an account may be paused at the end of its move to another shard.
 	MovePause time.Duration `toml:"move_pause" default:"10s" min:"100ms" max:"10m"`
@@ -136,35 +146,41 @@ type Sharding struct {
 
 // S3 is the object store for large bodies of a store of kind StorePostgres.
 type S3 struct {
-	// host or host:port. Empty: not used.
+	// The S3 server, as `host` or `host:port`. If it is empty, S3 is not used.
 	Endpoint string `toml:"endpoint"`
-	// The bucket must exist. The name of each object begins with prefix, such as "mail/". Nothing
-	// else may be stored in the bucket below this prefix. If the bucket keeps old versions of
-	// objects, as with Backblaze B2, deleted mail stays there: docs/guides/postgresql.md#store-large-messages-in-s3 has the setting that
-	// prevents this.
+	// The name of an existing bucket. If it keeps old versions of objects, as Backblaze B2 does,
+	// deleted mail stays there until you turn that off. See
+	// docs/guides/postgresql.md#store-large-messages-in-s3.
 	Bucket string `toml:"bucket"`
+	// The text with which the name of each object begins, such as `"mail/"`. Do not store anything
+	// else under this prefix.
 	Prefix string `toml:"prefix"`
-	// Empty: the region that the server reports.
+	// The bucket's region. If it is empty, Starling asks the server.
 	Region string `toml:"region"`
-	// Use "env:" or "file:" to keep these keys out of this file. If both are empty, the credentials
-	// of the machine's role are used.
+	// The ID of the access key. If both this and `secret_key` are empty, Starling uses the
+	// credentials of the machine's role.
 	AccessKey string `toml:"access_key" secret:"yes"`
+	// The secret that belongs to `access_key`. Use `env:` or `file:` to keep it out of the
+	// configuration.
 	SecretKey string `toml:"secret_key" secret:"yes"`
-	// Put the bucket's name into the path of URLs instead of the host name. Most servers other than
-	// Amazon's need true.
+	// Whether the bucket's name goes into the path of URLs instead of the host name. Most servers
+	// other than Amazon's need this.
 	PathStyle bool `toml:"path_style"`
-	TLS       bool `toml:"tls" default:"true"`
-	// Certificate authorities of the server (PEM). Empty: the system's.
+	// Whether Starling connects to the server with HTTPS.
+	TLS bool `toml:"tls" default:"true"`
+	// A PEM file with the CAs that are trusted to sign the server's certificate. If it is empty,
+	// the system's CAs are used.
 	CAFile string `toml:"ca_file" path:"yes"`
-	// Messages are uploaded in parts of part_size, which are buffered in memory, and downloaded in
-	// parts of read_size.
+	// The size of the parts in which messages are uploaded. Each part is buffered in memory.
 	PartSize Size `toml:"part_size" default:"8MiB" min:"5MiB" max:"1GiB"`
+	// The size of the parts in which messages are downloaded.
 	ReadSize Size `toml:"read_size" default:"1MiB" min:"4KiB" max:"64MiB"`
-	// Maximum number of connections; how long a request may make no progress; how often a failing
-	// request is tried.
-	Connections int           `toml:"connections" default:"64" min:"1" max:"10000"`
-	Timeout     time.Duration `toml:"timeout" default:"30s" min:"100ms" max:"10m"`
-	Retries     int           `toml:"retries" default:"3" min:"1" max:"20"`
+	// The maximum number of connections to the server.
+	Connections int `toml:"connections" default:"64" min:"1" max:"10000"`
+	// How long a request may go without making progress.
+	Timeout time.Duration `toml:"timeout" default:"30s" min:"100ms" max:"10m"`
+	// How many times a failing request is attempted.
+	Retries int `toml:"retries" default:"3" min:"1" max:"20"`
 }
 
 func (d *decoder) checkStore(c *Config) {

@@ -9,139 +9,173 @@ import (
 
 // An Upstream is another IMAP server that keeps the mail of some users.
 type Upstream struct {
-	// The name in logs and metrics: lower-case letters, digits and hyphens. Records of moved and migrated
-	// users refer to it, and so do the IDs of mailboxes and events, so choose one that can stay.
-	Name string `toml:"name" example:"dovecot"`
-	// host or host:port. The default port is 993, or 143 if tls is not "implicit". If the server has
-	// several addresses, separate them by spaces: the first one that accepts a connection is used.
-	// "srv:example.org" stands for the hosts in the domain's SRV records of _imaps._tcp or _imap._tcp.
-	Address string `toml:"address" example:"imap.example.org"`
-	// track: Starling runs the clients' commands, on connections that they share. relay: each client
-	// gets a connection of its own, and bytes pass unchanged after the login; it needs keep_separator
-	// (docs/guides/proxy.md#choose-a-mode).
+	// The backend's name in logs, metrics and commands, made of lower-case letters, digits and
+	// hyphens. Choose one that can stay, because the records of moved and migrated users and the
+	// IDs of mailboxes and events depend on it.
+	Name string `toml:"name" required:"yes"`
+	// The backend's IMAP server, as `host` or `host:port`. It is required unless you set `servers`
+	// or `lookup`. The port defaults to 993 with implicit TLS, and to 143 otherwise. If you list
+	// several addresses, separated by spaces, the first one that accepts a connection is used.
+	// `"srv:example.org"` looks up the domain's SRV records for `_imaps._tcp` or `_imap._tcp`.
+	Address string `toml:"address"`
+	// How IMAP is proxied. With `track`, Starling interprets each command and runs it on
+	// connections that clients share. With `relay`, each client gets its own connection, and
+	// commands pass unchanged after the login; this requires `keep_separator`. See
+	// docs/guides/proxy.md#choose-a-mode.
 	Mode string `toml:"mode" default:"track" oneof:"track relay"`
-	// The name of an [[auth.source]] that knows the account and the server of each user, and verifies
-	// the password if it has one. Users for whom it names no server are at address, which may be
-	// empty, or on one of servers.
+	// The name of an `auth.source` that knows each user's account and server, and verifies the
+	// password if it has one. Users for whom it names no server go to `address` or to one of
+	// `servers`. See docs/guides/user-lookup.md.
 	Lookup string `toml:"lookup"`
-	// How many servers lookup may name at the same time.
+	// How many different servers from `lookup` may be in use at the same time.
 	MaxServers int `toml:"max_servers" default:"1000" min:"1" max:"100000"`
-	// A pool of backends over shared storage, instead of address. A user is on one of them at a
-	// time, whichever nodes the clients use ([director]).
+	// A pool of servers with shared storage, to use instead of `address`. Each user is on one of
+	// them at a time, whichever nodes their clients use. See docs/guides/server-pools.md.
 	Servers []string `toml:"servers"`
-	// With servers. user: each user has one server. domain: all users of a domain have the same one,
-	// so that they can share mailboxes.
+	// Whether a pool assigns servers by user or by domain. With `domain`, all users of a domain are
+	// on the same server, so that they can share mailboxes.
 	KeepTogether string `toml:"keep_together" default:"user" oneof:"user domain"`
-	// implicit (TLS from the first byte), starttls, or none: passwords are sent in clear text. none
-	// is allowed for addresses of this machine; for other addresses it also needs plaintext = true.
-	TLS       string `toml:"tls" default:"implicit" oneof:"implicit starttls none"`
-	Plaintext bool   `toml:"plaintext"`
-	// The backend's certificate: a file with the accepted certificate authorities (PEM; empty: the
-	// system's), and the name that the certificate must contain (empty: the host of address).
-	CAFile     string `toml:"ca_file" path:"yes"`
+	// How connections to the backend are encrypted. `none` sends passwords in clear text, so it
+	// also requires `plaintext` unless the backend is on this machine.
+	TLS string `toml:"tls" default:"implicit" oneof:"implicit starttls none"`
+	// Whether `tls = "none"` is allowed for a backend on another machine.
+	Plaintext bool `toml:"plaintext"`
+	// A PEM file with the CAs that are trusted to sign the backend's certificate. If it is empty,
+	// the system's CAs are used.
+	CAFile string `toml:"ca_file" path:"yes"`
+	// The name that the backend's certificate must contain. If it is empty, the host in `address`
+	// is used.
 	ServerName string `toml:"server_name"`
-	// Other services of the same users: a port of the user's server, such as ":995", or host:port.
-	// Starling passes the clients of a listener with this protocol, and mail that arrives by LMTP,
-	// to them. Ports 995 and 465 have TLS from the first byte; other ports begin with STARTTLS
-	// unless tls is "none" (for lmtp, if the server offers it). "starttls://host:port" has STARTTLS
-	// in spite of tls = "none". lmtp may also be "unix:" and the absolute path of a socket. Empty: not
-	// available.
-	POP3        string `toml:"pop3"`
+	// Where POP3 clients are passed on to: a port on the user's server, such as `":995"`, or
+	// `host:port`. If it is empty, these users have no POP3. Ports 995 and 465 use implicit TLS,
+	// and other ports use STARTTLS unless `tls` is `"none"`. Write `starttls://host:port` to use
+	// STARTTLS even then.
+	POP3 string `toml:"pop3"`
+	// Where ManageSieve clients are passed on to, in the same form as `pop3`. If it is empty, these
+	// users have no ManageSieve.
 	ManageSieve string `toml:"managesieve"`
-	Submission  string `toml:"submission"`
-	LMTP        string `toml:"lmtp"`
-	// Patterns for the names of this table's users, each with at most one *: "bob",
-	// "*@example.org", "*". The first match decides, in the order of the tables. Backends take
-	// precedence over local users, unless [proxy] local names the user.
-	Users []string `toml:"users" example:"*"`
-	// Show clients the backend's own hierarchy separator, so that mailboxes have the same names as
-	// with a direct connection. If false, clients see "/". Give all nodes the same value. After a
-	// change, clients may download nested mailboxes again (docs/guides/direct-connections.md).
+	// Where submission clients are passed on to, in the same form as `pop3`. If it is empty, these
+	// users cannot send through Starling.
+	Submission string `toml:"submission"`
+	// Where deliveries are passed on to, in the same form as `pop3`, or as `unix:` and the absolute
+	// path of a socket. STARTTLS is only used if the server offers it. If this is empty, mail for
+	// these users is deferred.
+	LMTP string `toml:"lmtp"`
+	// Patterns for the login names that belong to this backend, each with at most one `*`, such as
+	// `"bob"`, `"*@example.org"` or `"*"`. The first table that matches is used. Backends take
+	// precedence over the built-in store, except for the users in `proxy.local`.
+	Users []string `toml:"users" required:"yes"`
+	// Whether clients see the backend's own hierarchy separator instead of `/`. Turn it on in a new
+	// installation, so that mailboxes have the same names as on a direct connection. All nodes need
+	// the same value, and clients may download nested mailboxes again after a change. See
+	// docs/guides/direct-connections.md.
 	KeepSeparator bool `toml:"keep_separator"`
-	// Log in to the backend with only the part of the name before the @.
+	// Whether Starling logs in to the backend with only the part of the name before the `@`.
 	StripDomain bool `toml:"strip_domain"`
-	// Allow a login as another user, named by the authorization identity of AUTHENTICATE PLAIN, if
-	// the backend permits it. Never set this for servers that ignore the identity, such as
-	// Courier: every user could then read the mail of all others.
+	// Whether a client may log in as another user, through the authorization identity of
+	// AUTHENTICATE PLAIN, if the backend permits it. Never turn this on for a server that ignores
+	// the identity, such as Courier, or every user can read everyone else's mail.
 	Identities bool `toml:"identities"`
-	// pass: use the client's password or token for all connections. master: use them for one login
-	// to verify them, then connect as master_user. Then clients outlive their tokens, but all
-	// passwords of a user get the master's rights in the account. oauth: accept only app passwords
-	// that Starling has issued, and connect with OAuth 2.0 tokens ([upstream.oauth]).
-	Login          string `toml:"login" default:"pass" oneof:"pass master oauth"`
-	MasterUser     string `toml:"master_user"`
+	// How Starling logs in to the backend. `pass` uses the client's password or token for all
+	// connections. `master` verifies it with one login and then connects as `master_user`, so
+	// sessions outlive their tokens, but each of a user's passwords gets the master user's rights
+	// in the account. `oauth` accepts only app passwords that Starling has issued, and connects
+	// with tokens from `upstream.oauth`.
+	Login string `toml:"login" default:"pass" oneof:"pass master oauth"`
+	// The name of a backend account that may log in on behalf of any user.
+	MasterUser string `toml:"master_user"`
+	// The password of `master_user`.
 	MasterPassword string `toml:"master_password" secret:"yes"`
-	// How master_user names the user: authzid (by the authorization identity of AUTHENTICATE PLAIN)
-	// or separator (by a login name such as bob*master, as in Dovecot).
-	MasterStyle     string `toml:"master_style" default:"authzid" oneof:"authzid separator"`
+	// How a master login names the user. `authzid` uses the authorization identity of AUTHENTICATE
+	// PLAIN, and `separator` uses a login name such as Dovecot's `bob*master`.
+	MasterStyle string `toml:"master_style" default:"authzid" oneof:"authzid separator"`
+	// The text between the two names with `master_style = "separator"`.
 	MasterSeparator string `toml:"master_separator" default:"*"`
-	// Mechanisms for OAuth 2.0 tokens that the backend accepts from clients: xoauth2, oauthbearer.
-	// Leave it empty with login = "oauth", unless clients may also bring their own tokens.
+	// The mechanisms with which the backend accepts clients' OAuth 2.0 tokens: `xoauth2`,
+	// `oauthbearer` or both. With `login = "oauth"`, leave this empty unless clients may also bring
+	// their own tokens.
 	Tokens []string `toml:"tokens"`
-	// Send each client's address before the login, by ID (x-originating-ip). The server must trust
-	// this node (Dovecot: login_trusted_networks). Servers with Dovecot's greeting always receive
-	// the address.
+	// Whether Starling sends each client's address before the login, in the ID field
+	// `x-originating-ip`. The backend must trust this node (`login_trusted_networks` in Dovecot).
+	// Servers with Dovecot's greeting always get the address.
 	ForwardAddress bool `toml:"forward_address"`
-	// Let clients with the same password share connections, even if the backend or the lookup learns
-	// their different addresses. That saves connections, but when the backend ends them, the address
-	// of the last login decides for all clients. Do not set it if you restrict users by address.
+	// Whether clients with the same password share connections even though the backend or the
+	// lookup sees their different addresses. This saves connections, but after the backend closes
+	// them, the address of the latest login counts for all clients. Do not turn it on if you
+	// restrict users by address.
 	ShareAddresses bool `toml:"share_addresses"`
-	// The services whose servers expect a PROXY header with each client's address (Dovecot:
-	// haproxy = yes; Postfix: smtpd_upstream_proxy_protocol): imap, pop3, managesieve, submission.
+	// The services that expect a PROXY header with each client's address: any of `imap`, `pop3`,
+	// `managesieve` and `submission`. The matching setting is `haproxy = yes` in Dovecot, and
+	// `smtpd_upstream_proxy_protocol` in Postfix.
 	SendProxy []string `toml:"send_proxy"`
-	// Wait for changes with IDLE or NOTIFY if the server offers them. If false, mailboxes are polled
-	// (poll_min, poll_max).
+	// Whether Starling waits for changes with IDLE or NOTIFY if the backend supports them.
+	// Otherwise, it polls all mailboxes. In relay mode, a change needs a restart.
 	Idle bool `toml:"idle" default:"true"`
-	// Watch a user's mailboxes with NOTIFY on one connection, even if each could have its own. Dovecot
-	// then reports virtual mailboxes and files delivered by other programs late, and does not hibernate.
+	// Whether one connection watches all of a user's mailboxes with NOTIFY, even if each could have
+	// its own. Dovecot then does not hibernate, and is late to report virtual mailboxes and files
+	// that other programs deliver. In relay mode, a change needs a restart.
 	PreferNotify bool `toml:"prefer_notify"`
-	// Use COMPRESS=DEFLATE if the server has it. Useful for distant servers.
+	// Whether Starling uses COMPRESS=DEFLATE if the backend supports it, which helps with distant
+	// servers. In relay mode, a change needs a restart.
 	Compress bool `toml:"compress"`
-	// Limits for each user on this node: commands that run at once, and connections that watch a
-	// mailbox. Further mailboxes are watched with NOTIFY, or polled. A command counts for half a second
-	// at most, so slow ones block nobody.
-	Connections int `toml:"connections" default:"5" min:"1" max:"1000"`
-	Watchers    int `toml:"watchers" default:"50" min:"1" max:"100000" decides:"yes"`
-	// How long an unused connection is kept; one stays for each password or token that has clients.
-	// One that cannot wait in IDLE is tested by a NOOP if it was unused for check_after. A connection
-	// that does not answer within check_timeout is replaced.
-	MaxIdle      time.Duration `toml:"max_idle" default:"1m" min:"1s" max:"1d"`
-	CheckAfter   time.Duration `toml:"check_after" default:"30s" min:"0s" max:"1d"`
+	// How many commands of one user this node runs on the backend at the same time. A command
+	// counts for half a second at most, so slow ones block nobody.
+	Connections int `toml:"connections" default:"5" min:"1" max:"1000" decides:"yes"`
+	// How many connections this node may use to watch one user's mailboxes. Further mailboxes are
+	// watched with NOTIFY, or polled.
+	Watchers int `toml:"watchers" default:"50" min:"1" max:"100000" decides:"yes"`
+	// How long an unused connection is kept open. One connection always stays for each password or
+	// token that has clients.
+	MaxIdle time.Duration `toml:"max_idle" default:"1m" min:"1s" max:"1d"`
+	// How long a connection that cannot wait in IDLE may be unused before it is tested with a NOOP.
+	CheckAfter time.Duration `toml:"check_after" default:"30s" min:"0s" max:"1d"`
+	// How long a connection may take to answer a test before it is replaced.
 	CheckTimeout time.Duration `toml:"check_timeout" default:"5s" min:"100ms" max:"10m"`
-	// The rate of this node's IMAP logins to the backend: login_burst logins may come together, further
-	// ones every login_interval. A client that would have to wait longer than login_wait is refused
-	// temporarily. At most a quarter of login_burst logins for which no client waits run at once.
+	// The time between this node's IMAP logins to a backend server, once `login_burst` is used up.
+	// The default allows 200 logins a second.
 	LoginInterval time.Duration `toml:"login_interval" default:"5ms" min:"0s" max:"1m"`
-	LoginBurst    int           `toml:"login_burst" default:"100" min:"1" max:"100000"`
-	LoginWait     time.Duration `toml:"login_wait" default:"10s" min:"0s" max:"10m"`
-	// How long a verified password is accepted without asking the server, also after its last client
-	// has left. "0s": every login asks the server.
+	// How many logins may start at once before `login_interval` applies. Background logins, for
+	// which no client is waiting, run at most a quarter of this number at a time.
+	LoginBurst int `toml:"login_burst" default:"100" min:"1" max:"100000"`
+	// How long a client may wait for its turn to log in to the backend. If it would have to wait
+	// longer, it gets a temporary error.
+	LoginWait time.Duration `toml:"login_wait" default:"10s" min:"0s" max:"10m"`
+	// How long Starling accepts a verified password without asking the backend, even after its last
+	// client has left. With `"0s"`, the backend verifies every login.
 	Trust time.Duration `toml:"trust" default:"1m" min:"0s" max:"1d" decides:"yes"`
-	// Wait before the next attempt to reach a server that is down: backoff_min, then doubled each
-	// time, up to backoff_max. While clients try to log in, it stays at backoff_min.
+	// How long Starling waits before it retries a server that is down. The delay doubles with each
+	// attempt, but stays at this value while clients are trying to log in.
 	BackoffMin time.Duration `toml:"backoff_min" default:"250ms" min:"10ms" max:"10m"`
+	// The longest delay between attempts to reach a server that is down.
 	BackoffMax time.Duration `toml:"backoff_max" default:"8s" min:"10ms" max:"1h"`
-	// Time limits: to connect, for the TLS handshake, for the answer to a login, for the next data
-	// of any other answer, and for the server to read a command.
-	DialTimeout     time.Duration `toml:"dial_timeout" default:"10s" min:"100ms" max:"10m"`
-	TLSTimeout      time.Duration `toml:"tls_timeout" default:"10s" min:"100ms" max:"10m"`
-	LoginTimeout    time.Duration `toml:"login_timeout" default:"30s" min:"100ms" max:"10m"`
+	// How long Starling waits for a TCP connection to the backend.
+	DialTimeout time.Duration `toml:"dial_timeout" default:"10s" min:"100ms" max:"10m"`
+	// How long Starling waits for the TLS handshake with the backend.
+	TLSTimeout time.Duration `toml:"tls_timeout" default:"10s" min:"100ms" max:"10m"`
+	// How long Starling waits for the backend to answer a login.
+	LoginTimeout time.Duration `toml:"login_timeout" default:"30s" min:"100ms" max:"10m"`
+	// How long Starling waits for the next data of any response other than that to a login.
 	ResponseTimeout time.Duration `toml:"response_timeout" default:"1m" min:"100ms" max:"1h"`
-	WriteTimeout    time.Duration `toml:"write_timeout" default:"30s" min:"100ms" max:"1h"`
-	// When to give up a connection whose other end confirms nothing any more, for example because a
-	// firewall has forgotten it. Until then, clients learn of no new mail. With mode = "relay", a
-	// server that only stops reading is not given up.
+	// How long Starling waits for the backend to read a command.
+	WriteTimeout time.Duration `toml:"write_timeout" default:"30s" min:"100ms" max:"1h"`
+	// How long Starling keeps a connection on which nothing is acknowledged any more, for example
+	// because a firewall has dropped it. Clients hear of no new mail until then. In relay mode,
+	// this does not apply to a server that has merely stopped reading.
 	KeepaliveTimeout time.Duration `toml:"keepalive_timeout" default:"30s" min:"3s" max:"1h"`
-	// Limits of the server's responses: size of one response without message bodies, size of one
-	// value in memory, memory for the results of one operation, bytes skipped in one operation,
-	// nesting of lists, and items of one FETCH response.
+	// The maximum size of one response from the backend, not counting message bodies.
 	MaxResponse Size `toml:"max_response" default:"16MiB" min:"64KiB" max:"1GiB"`
-	MaxValue    Size `toml:"max_value" default:"1MiB" min:"4KiB" max:"256MiB"`
-	MaxMemory   Size `toml:"max_memory" default:"32MiB" min:"64KiB" max:"4GiB"`
-	MaxSkip     Size `toml:"max_skip" default:"4MiB" min:"4KiB" max:"1GiB"`
-	MaxDepth    int  `toml:"max_depth" default:"256" min:"10" max:"10000"`
-	MaxItems    int  `toml:"max_items" default:"1024" min:"64" max:"100000"`
-	// The provider of the tokens, for login = "oauth" (docs/guides/oauth.md).
+	// The maximum size of a single value in a response that Starling holds in memory.
+	MaxValue Size `toml:"max_value" default:"1MiB" min:"4KiB" max:"256MiB"`
+	// How much memory the results of one operation on the backend may take.
+	MaxMemory Size `toml:"max_memory" default:"32MiB" min:"64KiB" max:"4GiB"`
+	// How much unneeded data from the backend Starling skips during one operation.
+	MaxSkip Size `toml:"max_skip" default:"4MiB" min:"4KiB" max:"1GiB"`
+	// How deeply lists may be nested in the backend's responses.
+	MaxDepth int `toml:"max_depth" default:"256" min:"10" max:"10000"`
+	// The maximum number of items in one FETCH response from the backend.
+	MaxItems int `toml:"max_items" default:"1024" min:"64" max:"100000"`
+	// This table names the provider of the tokens for a backend with `login = "oauth"`. See
+	// docs/guides/oauth.md.
 	OAuth UpstreamOAuth `toml:"oauth"`
 }
 
@@ -242,45 +276,50 @@ func (u *Upstream) loopback() bool {
 
 // Proxy has the settings that apply to all backends.
 type Proxy struct {
-	// Users who are in the local store even if the patterns of an [[upstream]] match. Patterns
-	// as in [[upstream]].
+	// The users who stay in the built-in store even though a backend's patterns match them. The
+	// patterns have the same form as in `upstream.users`.
 	Local []string `toml:"local" reload:"yes"`
-	// Services for local users, as host:port: a Dovecot server beside Starling can provide them
-	// (docs/guides/sieve.md).
-	POP3        string `toml:"pop3" reload:"yes"`
+	// The POP3 server for users of the built-in store, as `host:port`. A Dovecot next to Starling
+	// can provide it. See docs/guides/sieve.md.
+	POP3 string `toml:"pop3" reload:"yes"`
+	// The ManageSieve server for users of the built-in store, as `host:port`.
 	ManageSieve string `toml:"managesieve" reload:"yes"`
-	Submission  string `toml:"submission" reload:"yes"`
-	// The services above that expect a PROXY header, as in [[upstream]].
+	// The submission server for users of the built-in store, as `host:port`.
+	Submission string `toml:"submission" reload:"yes"`
+	// Which of the services `pop3`, `managesieve` and `submission` expect a PROXY header with each
+	// client's address.
 	SendProxy []string `toml:"send_proxy" reload:"yes"`
-	// Limit for the connections of clients with these protocols, of all users together. They also
-	// count for imap.max_per_user and imap.max_per_address, and each takes two open files.
+	// The maximum number of POP3, ManageSieve and submission clients on this node. Each takes two
+	// file descriptors, and also counts towards `imap.max_per_user` and `imap.max_per_address`.
 	MaxRelayed int `toml:"max_relayed" default:"5000" min:"1" max:"1000000"`
-	// The key that encrypts the tokens for login = "oauth" in the store. With SQLite
-	// it is created at the first sign-in. With PostgreSQL give all nodes the same file. "imapd
-	// backup" does not copy it (docs/guides/oauth.md).
+	// The file with the key that encrypts the stored tokens for `login = "oauth"`. With the
+	// embedded store, the first sign-in creates it. With PostgreSQL, give all nodes the same file.
+	// `imapd backup` does not copy it. See docs/guides/oauth.md#the-key.
 	OAuthKeyFile string `toml:"oauth_key_file" default:"oauth.key" path:"yes" reload:"yes"`
 	// How soon another node takes over if the node that sends a mailbox's webhooks fails.
 	Takeover time.Duration `toml:"takeover" default:"1s" min:"10ms" max:"1m"`
-	// The time between polls of mailboxes without IDLE. It is poll_min after a change, and grows up
-	// to poll_max while nothing changes. Mailboxes that NOTIFY watches are polled too, in case the
-	// server leaves a change out.
+	// The time between polls of a mailbox that has just changed. Starling polls mailboxes without
+	// IDLE, including those that NOTIFY watches, in case the backend leaves out a change.
 	PollMin time.Duration `toml:"poll_min" default:"2s" min:"100ms" max:"1h" reload:"yes"`
+	// The longest time between polls. The interval grows to this value while a mailbox does not
+	// change.
 	PollMax time.Duration `toml:"poll_max" default:"30s" min:"100ms" max:"1d" reload:"yes"`
-	// How often IDLE is renewed. Servers may end IDLE after 30 minutes.
+	// How often Starling restarts IDLE on a backend, since servers may end it after 30 minutes.
 	IdleRenew time.Duration `toml:"idle_renew" default:"28m" min:"1s" max:"29m" reload:"yes"` // RFC 2177
-	// How often a watched mailbox is compared as a whole, in case the server has not reported a
-	// change. Dovecot checks mailboxes in IDLE itself: these are compared at most every idle_renew.
+	// How often a watched mailbox is compared in full, in case the backend has failed to report a
+	// change. Dovecot checks mailboxes in IDLE itself, so these are compared at most every
+	// `idle_renew`.
 	CompareInterval time.Duration `toml:"compare_interval" default:"5m" min:"1s" max:"1d" reload:"yes"`
-	// Memory for cached envelopes, structures, sort orders and flags of messages on backends.
-	// 0: no cache.
+	// How much memory is used to cache the envelopes, structures, sort orders and flags of messages
+	// on backends. `"0"` disables the cache.
 	CacheSize Size `toml:"cache_size" default:"64MiB" min:"0" max:"64GiB"`
-	// An appended message is received completely before it is sent to the backend. Messages up to
-	// spool_memory are buffered in memory, larger ones in files below data_dir. spool_size limits
-	// the total size of these files.
+	// The largest upload that is buffered in memory. Starling receives each message completely
+	// before it sends it to the backend, and keeps larger ones in files in `server.data_dir`.
 	SpoolMemory Size `toml:"spool_memory" default:"64KiB" min:"1KiB" max:"64MiB"`
-	SpoolSize   Size `toml:"spool_size" default:"4GiB" min:"1MiB" max:"16TiB"`
-	// The largest message that a client may append to a backend. If the file has only
-	// imap.append_limit, that value applies here too.
+	// How much disk space all buffered uploads may use together.
+	SpoolSize Size `toml:"spool_size" default:"4GiB" min:"1MiB" max:"16TiB"`
+	// The largest message that a client may upload to a backend. If you only set
+	// `imap.append_limit`, that value applies here too.
 	AppendLimit Size `toml:"append_limit" default:"2GiB" min:"64KiB" max:"4GiB" reload:"yes"`
 }
 

@@ -10,25 +10,30 @@ import (
 
 // UpstreamOAuth describes the OAuth 2.0 provider of a backend with login = "oauth".
 type UpstreamOAuth struct {
-	// microsoft, google, or openid: any OpenID provider, found by issuer.
+	// The type of the provider: `microsoft`, `google`, or `openid` for any OpenID provider at
+	// `issuer`.
 	Provider string `toml:"provider"`
-	// Microsoft's tenant: its ID or one of its domains. An application that is registered for one
-	// organization needs it.
+	// The ID of your Microsoft tenant, or one of its domains. You need it if the application is
+	// registered for a single organization.
 	Tenant string `toml:"tenant"`
-	// The URL of an OpenID provider. For microsoft and google it replaces the host of their endpoints,
-	// as Microsoft's national clouds need.
+	// The URL of an OpenID provider. With `microsoft` and `google`, it replaces the host of their
+	// endpoints, which Microsoft's national clouds require.
 	Issuer string `toml:"issuer"`
-	// The application that you have registered at the provider. A public client has no secret.
-	ClientID     string `toml:"client_id"`
+	// The ID of the application that you have registered at the provider.
+	ClientID string `toml:"client_id"`
+	// The application's secret. Leave it empty for a public client.
 	ClientSecret string `toml:"client_secret" secret:"yes"`
-	// false: each user signs in once ("imapd oauth login"). true: nobody signs in, and the
-	// application's own credentials open every mailbox that the provider allows it: client_secret, or
-	// for Google the key of a service account in service_account_file.
-	Application        bool   `toml:"application"`
+	// Whether the application's own credentials open every mailbox that the provider allows, so
+	// that users do not have to sign in with `imapd oauth login`. This needs `client_secret`, or at
+	// Google `service_account_file`.
+	Application bool `toml:"application"`
+	// The JSON key of a Google service account, for use with `application`.
 	ServiceAccountFile string `toml:"service_account_file" path:"yes"`
-	// The scopes to ask for; empty: the provider's usual ones for mail.
+	// The scopes that Starling asks for. If the list is empty, it asks for the provider's usual
+	// scopes for mail.
 	Scopes []string `toml:"scopes"`
-	// The authorities that may have signed the provider's certificate (PEM); empty: the system's.
+	// A PEM file with the CAs that are trusted to sign the provider's certificate. If it is empty,
+	// the system's CAs are used.
 	CAFile string `toml:"ca_file" path:"yes"`
 }
 

@@ -8,18 +8,22 @@ import (
 
 // A Watch names accounts on backends whose new mail is reported without any client.
 type Watch struct {
-	// The login names. Starling logs in as the backend's master user, unless password or token_file
-	// is set.
-	Users []string `toml:"users" example:"orders@example.org"`
-	// Also all users of this [[auth.source]] who are on a backend; it is asked every minute. Of an
-	// LDAP server, query is a filter. Of an SQL database, it is a statement that returns the names.
+	// The login names of the accounts to watch. Starling logs in as the backend's master user,
+	// unless you set `password` or `token_file`.
+	Users []string `toml:"users"`
+	// The name of an `auth.source` whose users on backends are all watched too. Starling asks it
+	// for the list every minute.
 	Source string `toml:"source"`
-	Query  string `toml:"query"`
-	// With "/" between the levels. In a pattern, "*" stands for any text and "%" for any text within a
-	// level. Patterns also match mailboxes that are created later.
+	// How `source` lists its users: a filter for LDAP, or a statement that returns the names for
+	// SQL.
+	Query string `toml:"query"`
+	// The mailboxes to watch, with `/` as the separator. In a pattern, `*` matches any text, and
+	// `%` any text within one level. Patterns also match mailboxes that are created later.
 	Mailboxes []string `toml:"mailboxes" default:"INBOX" spaces:"yes"`
-	Password  string   `toml:"password" secret:"yes"`
-	// A file with an OAuth 2.0 token, or with the credentials to get tokens (docs/guides/oauth.md).
+	// The password with which Starling logs in to these accounts.
+	Password string `toml:"password" secret:"yes"`
+	// A file with an OAuth 2.0 token, or with the credentials to obtain tokens. See
+	// docs/guides/oauth.md#get-a-token-file-for-watch-and-import.
 	TokenFile string `toml:"token_file" path:"yes"`
 }
 
