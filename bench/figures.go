@@ -38,8 +38,6 @@ func sections(imapd string, messages int) []section {
 		{"proxy", proxies(imapd)},
 		{"relay", relayMode(imapd, relayUsers)},
 		{"latency", notificationLatency(imapd)},
-		{"recovery", recovery(imapd)},
-		{"growth", growth(imapd)},
 		{"folders", folders(imapd, folderUsers)},
 		{"large", large(imapd, messages)},
 		{"large-postgres", largePostgres(imapd, messages)},

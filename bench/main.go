@@ -28,6 +28,8 @@ folders  Starling, nginx and direct connections for users who idle in many folde
 nodes    a node with the embedded store, and three nodes with PostgreSQL
 mix      thousands of clients with a mixture of commands
 storm    thousands of clients that need the server at the same moment
+recovery Starling and nginx after a restart of their backend, and under overload
+growth   a proxy's costs in a large cluster, and with users who change their addresses
 figures  [SECTION...] measures these sections of docs/internals/performance.md, or all, and writes them there`
 
 func main() {
@@ -78,6 +80,10 @@ func run(ctx context.Context) (err error) {
 			return []section{{scenes: mix(binary, "mix", *clients, *rate, *count, true)}}, nil
 		case "storm":
 			return []section{{scenes: storm(binary, *clients)}}, nil
+		case "recovery":
+			return []section{{scenes: recovery(binary)}}, nil
+		case "growth":
+			return []section{{scenes: growth(binary)}}, nil
 		case "figures":
 			return choose(sections(binary, *messages), f.Args())
 		}

@@ -33,8 +33,8 @@ func proxySettings(mode string) node.Settings {
 func recovery(imapd string) []scene {
 	peers := []peer{
 		starling("Starling", imapd, 1, proxySettings("track")),
+		nginxPeer(""), // a table compares its first two peers
 		starling("Starling, relay", imapd, 1, proxySettings("relay")),
-		nginxPeer(""),
 	}
 	restart := measurement{
 		name: "backend_restart",
