@@ -66,7 +66,7 @@ func delivery(box mailbox.ID, uid imap.UID) mailbox.Event {
 	}}
 }
 
-// TestEvent compares the JSON of each kind of event with that in docs/guides/events.md.
+// TestEvent compares the JSON of each kind of event with that in docs/reference/webhooks.md.
 func TestEvent(t *testing.T) {
 	begin := `{"version":1,"id":"ID","time":"2026-12-24T17:00:00.000005Z",`
 	user := `"user":"ada@example.org","account_id":"ad000000000000000000000000000000"`
