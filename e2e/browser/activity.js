@@ -40,10 +40,14 @@ async function unfoldNotes(page) {
   await page.locator('summary').click();
 }
 
-// takeScreenshot waits until the charts have some columns, and the list shows mostly deliveries.
+// takeScreenshot waits until the charts have some columns, and the list shows mostly deliveries. A
+// STORE just before an EXPUNGE may have no notification of its own, which would confuse the reader.
 async function takeScreenshot(page) {
   await page.locator('.chart').first().locator('rect').nth(11).waitFor();
-  await page.waitForFunction(() => [4, 5].includes(document.querySelectorAll('.activity .good').length));
+  await page.waitForFunction(() => {
+    const deliveries = document.querySelectorAll('.activity .good').length;
+    return deliveries >= 4 && !document.body.innerText.includes('no client notified');
+  });
   await page.screenshot({ path: screenshot, fullPage: true });
 }
 
