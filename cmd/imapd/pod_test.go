@@ -8,7 +8,6 @@ import (
 	"strings"
 	"syscall"
 	"testing"
-	"time"
 
 	"github.com/starling-mail/starling/cluster"
 	"github.com/starling-mail/starling/internal/node"
@@ -77,34 +76,39 @@ cluster = { enabled = true, name = "n1", gossip = %q, stream = %q }
 	p.stop()
 }
 
-// TestDrainOnStop: SIGTERM takes over a slow drain, serves clients during the delay, and sends them
-// away one by one, fast enough for the time that it has.
+// TestDrainOnStop: SIGTERM takes over a slow drain, serves clients during the delay, and then disconnects
+// them. TestBeforeStop in internal/frontend/drain checks the times.
 func TestDrainOnStop(t *testing.T) {
-	t.Parallel() // it mostly waits: the delay, half of the limit, must outlast a stall of the machine
-	admin, imap := freeAddr(t), freeAddr(t)
-	_, file := folder(t, "")
-	write(t, file, strings.Replace(testConfig, "[tls]", "drain_on_stop = '30s'\ndrain_delay = '1h'\ndrain_group = 1\ndrain_every = '10m'\n[tls]", 1)+
-		fmt.Sprintf("[[listen]]\naddress = %q\nprotocol = 'imap'\n[admin]\nlisten = %q\n", imap, admin))
-	p := start(t, "serve", "--config", file)
-	p.await("serving")
-	clients := []*imapClient{dialIMAP(t, imap), dialIMAP(t, imap)}
-	slow := startDrain(t, file)
-	p.await("draining")
-	began := time.Now()
-	p.Process.Signal(syscall.SIGTERM)
-	p.await("draining")
-	if _, body := fetch(t, "http://"+admin+"/readyz"); body != "draining\n" {
-		t.Errorf("/readyz: %s", body)
+	t.Parallel()
+	for _, delay := range []string{"1h", "0s"} {
+		admin, imap := freeAddr(t), freeAddr(t)
+		_, file := folder(t, "")
+		keys := fmt.Sprintf("drain_on_stop = '10m'\ndrain_delay = %q\n[tls]", delay)
+		write(t, file, strings.Replace(testConfig, "[tls]", keys, 1)+
+			fmt.Sprintf("[[listen]]\naddress = %q\nprotocol = 'imap'\n[admin]\nlisten = %q\n", imap, admin))
+		p := start(t, "serve", "--config", file)
+		p.await("serving")
+		clients := []*imapClient{dialIMAP(t, imap), dialIMAP(t, imap)}
+		slow := startDrain(t, file, "--delay", "1h")
+		p.await("draining")
+		p.Process.Signal(syscall.SIGTERM)
+		p.await("draining")
+		slow.cmd.Wait()
+
+		if delay == "1h" {
+			if _, body := fetch(t, "http://"+admin+"/readyz"); body != "draining\n" {
+				t.Errorf("/readyz: %s", body)
+			}
+			dialIMAP(t, imap)
+			continue
+		}
+		for _, c := range clients {
+			if bye := c.until("* BYE"); !strings.Contains(bye, "taken out of service") {
+				t.Errorf("got %q, want the BYE of a drain", bye)
+			}
+		}
+		if code, rest := p.end(); code != 0 {
+			t.Errorf("exit code %d\n%s", code, rest)
+		}
 	}
-	drained := 0
-	for _, c := range append(clients, dialIMAP(t, imap)) {
-		drained += strings.Count(c.until("* BYE"), "taken out of service")
-	}
-	if took := time.Since(began); took < 18*time.Second || drained < 2 { // a busy machine may not reach the last one
-		t.Errorf("%d clients were sent away within %v", drained, took)
-	}
-	if code, rest := p.end(); code != 0 {
-		t.Errorf("exit code %d\n%s", code, rest)
-	}
-	slow.cmd.Wait()
 }
