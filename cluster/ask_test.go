@@ -65,6 +65,7 @@ func answerAll(t testing.TB, count int, answer func(ctx context.Context, from st
 // TestAsk shows that requests and replies of all sizes arrive whole, many at a time, in both
 // directions.
 func TestAsk(t *testing.T) {
+	t.Parallel()
 	all := answerAll(t, 2, echo)
 	var asking sync.WaitGroup
 	for _, size := range []int{8, 9, maxRPCData - 1, maxRPCData, maxRPCData + 1, 3*maxRPCData + 7, MaxRequest} {
@@ -108,6 +109,8 @@ func TestAsk(t *testing.T) {
 // TestAskFails shows which error the caller gets if Answer fails, and that other requests are not
 // affected.
 func TestAskFails(t *testing.T) {
+	ctx, expire := context.WithCancelCause(t.Context())
+	defer expire(nil)
 	over := make(chan struct{})
 	all := answerAll(t, 2, func(_ context.Context, _ string, request []byte) ([]byte, error) {
 		switch string(request) {
@@ -118,6 +121,7 @@ func TestAskFails(t *testing.T) {
 		case "panic":
 			panic("oh")
 		case "late":
+			expire(context.DeadlineExceeded)
 			<-over
 		}
 		return request, nil
@@ -136,8 +140,6 @@ func TestAskFails(t *testing.T) {
 	if err := ask("panic"); mailbox.KindOf(err) != mailbox.Other {
 		t.Errorf("%v", err)
 	}
-	ctx, cancel := context.WithTimeout(t.Context(), 200*time.Millisecond) // enough to send the request
-	defer cancel()
 	_, err := all[0].Ask(ctx, "n2", []byte("late"))
 	close(over)
 	unavailable(t, "too late", err)
@@ -333,6 +335,7 @@ func TestAskNewInstance(t *testing.T) {
 // TestPeers shows that Peers reports each change of the nodes that accept requests, even if a node
 // is unavailable only for a moment.
 func TestPeers(t *testing.T) {
+	t.Parallel()
 	var peers interface {
 		Self() string
 		Others() []string

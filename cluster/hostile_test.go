@@ -275,8 +275,8 @@ func TestStrangersKeepNobodyOut(t *testing.T) {
 	awaitStreams(t, victim, friend)
 	for _, all := range strangers {
 		for _, c := range all[:maxHandshakes] { // the oldest ones are closed
-			// The node must close the connection within 5 s. Memberlist itself would wait for 10 s.
-			if err := c.SetReadDeadline(time.Now().Add(5 * time.Second)); err != nil {
+			// Memberlist itself would wait for testTimeout.
+			if err := c.SetReadDeadline(time.Now().Add(testTimeout / 2)); err != nil {
 				t.Fatal(err)
 			}
 			if _, err := io.ReadAll(c); errors.Is(err, os.ErrDeadlineExceeded) {

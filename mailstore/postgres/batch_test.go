@@ -139,12 +139,17 @@ func TestBatchWithExceptions(t *testing.T) {
 }
 
 func TestLockedMailboxHoldsUpNoBatch(t *testing.T) {
-	s, inboxes := crowd(t, Options{})
+	s, inboxes := crowd(t, Options{Timeout: time.Hour}) // no timeout frees a batch that waits for the lock
 	c, err := pgx.Connect(t.Context(), s.o.URL)
 	if err != nil {
 		t.Fatal(err)
 	}
 	defer c.Close(t.Context())
+	deadline := time.AfterFunc(time.Minute, func() {
+		t.Error("the batch waits for the locked mailbox")
+		c.PgConn().Conn().Close()
+	})
+	defer deadline.Stop()
 	for b, write := range map[batcher]func(mailbox.ID) error{
 		s.guessBatches: func(box mailbox.ID) error { _, err := try(s, box, mail(1, 200)); return err },
 		s.flagBatches:  func(box mailbox.ID) error { return setFlag(t, s, box, 1, imap.FlagSeen) },
@@ -156,14 +161,14 @@ func TestLockedMailboxHoldsUpNoBatch(t *testing.T) {
 		if err != nil {
 			t.Fatal(err)
 		}
-		start, done := time.Now(), make(chan int, len(inboxes))
+		done := make(chan int, len(inboxes))
 		ended := inBatch(t, s, b, inboxes, func(i int, box mailbox.ID) error {
 			defer func() { done <- i }()
 			return write(box)
 		})
 		for range inboxes[1:] {
-			if i, took := <-done, time.Since(start); i == 0 || took > s.o.Timeout/2 {
-				t.Errorf("the write to mailbox %d has ended after %v", i, took)
+			if i := <-done; i == 0 {
+				t.Error("the write to the locked mailbox has ended")
 			}
 		}
 		lock.Rollback(t.Context())

@@ -25,7 +25,7 @@ func TestStalledNode(t *testing.T) {
 		stall(t, url)
 		return
 	}
-	o := Options{URL: database(t), MaintainEvery: time.Hour}
+	o := Options{URL: database(t), Timeout: time.Hour, MaintainEvery: time.Hour}
 	folder := t.TempDir()
 	o.Blobs = blobsIn(t, folder)
 	s := open(t, o)
@@ -46,12 +46,14 @@ func TestStalledNode(t *testing.T) {
 	if _, err := bufio.NewReader(out).ReadString('\n'); err != nil {
 		t.Fatal(err)
 	}
-	begun := time.Now()
+	// This is far below Timeout, so only StallTimeout can free the mailbox in time.
+	deadline := time.AfterFunc(time.Minute, func() {
+		t.Error("the stopped node still locks the mailbox")
+		node.Process.Kill()
+	})
+	defer deadline.Stop()
 	if next := add(t, s, inbox, mail(2, 100)); next != uid+1 {
 		t.Errorf("UID %d after %d", next, uid)
-	}
-	if took := time.Since(begun); took > s.o.Timeout/2 {
-		t.Errorf("append waited %s for a mailbox locked by a stopped node", took)
 	}
 	if err := node.Process.Signal(syscall.SIGCONT); err != nil {
 		t.Fatal(err)
@@ -83,7 +85,7 @@ func blobsIn(t *testing.T, folder string) *fs.Store {
 // stall runs in the process that TestStalledNode starts. The process suspends itself when it has
 // locked the mailbox.
 func stall(t *testing.T, url string) {
-	s := open(t, Options{URL: url, Blobs: blobsIn(t, os.Getenv("STARLING_TEST_STALL_BLOBS")), MaintainEvery: time.Hour})
+	s := open(t, Options{URL: url, Blobs: blobsIn(t, os.Getenv("STARLING_TEST_STALL_BLOBS")), Timeout: time.Hour, MaintainEvery: time.Hour})
 	id, err := mailbox.ParseID(os.Getenv("STARLING_TEST_STALL_BOX"))
 	if err != nil {
 		t.Fatal(err)
