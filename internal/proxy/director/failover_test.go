@@ -8,6 +8,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/starling-mail/starling/e2e/testhost"
 	"github.com/starling-mail/starling/internal/proxy/health"
 )
 
@@ -119,7 +120,7 @@ func (s *failoverSim) step() {
 // left a server that really fails.
 func TestFailoverSimulation(t *testing.T) {
 	seeds := uint64(16)
-	if testing.Short() {
+	if testing.Short() || !testhost.Thorough() {
 		seeds = 3
 	}
 	for seed := range seeds {

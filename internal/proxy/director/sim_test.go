@@ -13,6 +13,7 @@ import (
 	"testing/synctest"
 	"time"
 
+	"github.com/starling-mail/starling/e2e/testhost"
 	"github.com/starling-mail/starling/internal/base/ending"
 )
 
@@ -33,7 +34,7 @@ const (
 // user.
 func TestNeverTwoServers(t *testing.T) {
 	seeds := uint64(16)
-	if testing.Short() {
+	if testing.Short() || !testhost.Thorough() {
 		seeds = 2
 	}
 	for seed := range seeds {

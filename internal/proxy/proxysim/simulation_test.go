@@ -6,19 +6,27 @@ import (
 	"testing"
 	"testing/synctest"
 	"time"
+
+	"github.com/starling-mail/starling/e2e/testhost"
 )
 
 var (
 	first = flag.Uint64("first", 1, "the first seed")
 	trace = flag.Bool("trace", false, "print the steps, and the traffic to the backend")
-	seeds = flag.Uint64("seeds", 100, "the number of seeds")
+	seeds = flag.Uint64("seeds", 0, "the number of seeds; default 30, or 100 with STARLING_E2E=1")
 )
 
 // chosenSeeds returns the seeds that the flags ask for.
 func chosenSeeds() (chosen []uint64) {
 	count := *seeds
-	if testing.Short() {
-		count /= 10
+	switch {
+	case count > 0:
+	case testing.Short():
+		count = 10
+	case testhost.Thorough():
+		count = 100
+	default:
+		count = 30
 	}
 	for i := range count {
 		chosen = append(chosen, *first+i)

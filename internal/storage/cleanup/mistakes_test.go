@@ -22,6 +22,7 @@ import (
 	"github.com/starling-mail/starling/blob"
 	"github.com/starling-mail/starling/blob/s3"
 	"github.com/starling-mail/starling/blob/s3/s3test"
+	"github.com/starling-mail/starling/e2e/testhost"
 	"github.com/starling-mail/starling/mailbox"
 	"github.com/starling-mail/starling/mailstore"
 	"github.com/starling-mail/starling/mailstore/postgres"
@@ -314,14 +315,6 @@ func embedded(t *testing.T) installation {
 	}
 }
 
-// skipIfMissing skips a test whose server is not installed, unless STARLING_E2E demands it.
-func skipIfMissing(t *testing.T, err, missing error) {
-	if errors.Is(err, missing) && os.Getenv("STARLING_E2E") == "" {
-		t.Skip(err)
-	}
-	must(t, err)
-}
-
 func onDirectory(t *testing.T) installation {
 	dir := t.TempDir()
 	blobs := filepath.Join(dir, "blobs")
@@ -361,8 +354,9 @@ func onDirectory(t *testing.T) installation {
 }
 
 func onBucket(t *testing.T) installation {
+	testhost.NeedReal(t)
 	server, err := s3test.Start()
-	skipIfMissing(t, err, s3test.ErrMissing)
+	must(t, err)
 	t.Cleanup(func() { must(t, server.Close()) })
 	return onPostgres(t, func() (blob.Store, error) {
 		return s3.Open(t.Context(), s3.Options{
@@ -373,8 +367,9 @@ func onBucket(t *testing.T) installation {
 }
 
 func onPostgres(t *testing.T, openBlobs func() (blob.Store, error)) installation {
+	testhost.NeedReal(t)
 	server, err := pgtest.Start("fsync=off")
-	skipIfMissing(t, err, pgtest.ErrMissing)
+	must(t, err)
 	t.Cleanup(func() { must(t, server.Close()) })
 	exec := func(database string, statements ...string) {
 		c, err := pgx.Connect(t.Context(), server.URL(database))
