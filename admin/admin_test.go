@@ -20,6 +20,7 @@ import (
 	"github.com/google/go-cmp/cmp"
 
 	"github.com/starling-mail/starling/auth"
+	"github.com/starling-mail/starling/internal/testsupport/emptystore"
 	"github.com/starling-mail/starling/mailbox"
 	"github.com/starling-mail/starling/mailstore"
 	"github.com/starling-mail/starling/mailstore/sqlite"
@@ -53,7 +54,7 @@ func (d *delivered) Deliver(_ context.Context, to, from string, r io.Reader) err
 // newService returns a Service with an empty store.
 func newService(t *testing.T) *Service {
 	t.Helper()
-	store, err := sqlite.Open(t.Context(), sqlite.Options{Dir: t.TempDir()})
+	store, err := emptystore.Open(t, sqlite.Options{})
 	if err != nil {
 		t.Fatal(err)
 	}

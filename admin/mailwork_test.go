@@ -11,6 +11,7 @@ import (
 	"github.com/rs/zerolog"
 
 	"github.com/starling-mail/starling/imapserver"
+	"github.com/starling-mail/starling/internal/testsupport/emptystore"
 	"github.com/starling-mail/starling/mailbox"
 	"github.com/starling-mail/starling/mailstore"
 	"github.com/starling-mail/starling/mailstore/sqlite"
@@ -134,7 +135,7 @@ func BenchmarkExpungeEverywhere(b *testing.B) {
 // for the keyword that marks them, they are deleted for good.
 func TestWithdraw(t *testing.T) {
 	for _, full := range []bool{false, true} {
-		store, err := sqlite.Open(t.Context(), sqlite.Options{Dir: t.TempDir(), DeletedRetention: time.Hour})
+		store, err := emptystore.Open(t, sqlite.Options{DeletedRetention: time.Hour})
 		if err != nil {
 			t.Fatal(err)
 		}

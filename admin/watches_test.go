@@ -4,13 +4,14 @@ import (
 	"slices"
 	"testing"
 
+	"github.com/starling-mail/starling/internal/testsupport/emptystore"
 	"github.com/starling-mail/starling/mailbox"
 	"github.com/starling-mail/starling/mailstore/sqlite"
 )
 
 // TestListWatches: a watch is listed until it has ended, even if its pattern matches no mailbox.
 func TestListWatches(t *testing.T) {
-	store, err := sqlite.Open(t.Context(), sqlite.Options{Dir: t.TempDir(), Publish: func([]mailbox.Event) {}})
+	store, err := emptystore.Open(t, sqlite.Options{Publish: func([]mailbox.Event) {}})
 	if err != nil {
 		t.Fatal(err)
 	}

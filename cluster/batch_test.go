@@ -11,6 +11,7 @@ import (
 
 // TestBatchingBuses runs the bus's test suite over two nodes that batch, and one that does not.
 func TestBatchingBuses(t *testing.T) {
+	t.Parallel()
 	eventbustest.Run(t, func(t *testing.T) eventbustest.Buses {
 		b := eventbustest.Buses{Queue: 64}
 		for _, m := range startAll(t, 3, b.Queue, func(i int, o *Options) { o.Batch = i < 2 }) {

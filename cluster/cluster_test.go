@@ -179,6 +179,7 @@ func open(s Stats) (n int) {
 
 // TestBuses runs the bus's test suite over three nodes with memberlist and streams.
 func TestBuses(t *testing.T) {
+	t.Parallel()
 	for _, c := range []codec.Codec{codec.MessagePack, codec.JSON} {
 		t.Run(c.String(), func(t *testing.T) {
 			if c == codec.JSON && testing.Short() {

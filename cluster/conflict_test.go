@@ -117,6 +117,7 @@ func joinAfterConflict(t *testing.T) {
 // TestReturnElsewhere: a killed node that returns at another address is a member as soon as gossip
 // has declared the old one dead, without a further attempt of its own to join.
 func TestReturnElsewhere(t *testing.T) {
+	t.Parallel()
 	all := startAll(t, 3, 1<<10, nil)
 	all[2].kill()
 	back := start(t, Options{Name: "n3", Keys: all[0].o.Keys, Join: []string{all[0].GossipAddress().String()}, RejoinInterval: time.Hour}, 1<<10)

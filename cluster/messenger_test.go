@@ -117,6 +117,7 @@ func TestAskAroundCutStream(t *testing.T) {
 // TestLostAndReplayedMessages shows that a lost request fails without a time limit, and that a
 // replayed one is not carried out again.
 func TestLostAndReplayedMessages(t *testing.T) {
+	t.Parallel()
 	var carriedOut atomic.Int32
 	n1, n2, network := startPair(t, Broadcasts, func(_ context.Context, _ string, request []byte) ([]byte, error) {
 		if string(request) == "once" {

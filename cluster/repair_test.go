@@ -118,6 +118,7 @@ func TestDeathBetweenCommitAndPublish(t *testing.T) {
 // TestPartition separates a node from the others by giving it another key, until they have declared
 // each other dead, and reunites them. Every node learns of all changes, also during the separation.
 func TestPartition(t *testing.T) {
+	t.Parallel()
 	if testing.Short() {
 		t.Skip("takes as long as memberlist needs to declare a node dead")
 	}

@@ -14,6 +14,7 @@ import (
 
 // TestSelectiveBuses runs the bus's test suite over three nodes in interest mode.
 func TestSelectiveBuses(t *testing.T) {
+	t.Parallel()
 	for _, c := range []codec.Codec{codec.MessagePack, codec.JSON} {
 		t.Run(c.String(), func(t *testing.T) {
 			if c == codec.JSON && testing.Short() {

@@ -292,6 +292,7 @@ func (m *countingNetwork) Join(at netip.AddrPort) error {
 // notices. The new process refuses a stream meant for the old one. The other node then exchanges
 // the lists of members with the new process, so the two find each other.
 func TestRestartAtOnce(t *testing.T) {
+	t.Parallel()
 	keys := []Key{NewKey()}
 	first := start(t, Options{Name: "n1", Keys: keys}, 64)
 	gossip, stream := first.GossipAddress().String(), first.Members()[0].Stream
@@ -367,6 +368,7 @@ func TestCloseSendsWhatWaits(t *testing.T) {
 
 // TestMixedCodecs shows that nodes configured for different codecs work together.
 func TestMixedCodecs(t *testing.T) {
+	t.Parallel()
 	all := startAll(t, 2, 64, func(i int, o *Options) { o.Codec = []codec.Codec{codec.MessagePack, codec.JSON}[i] })
 	id := mailbox.NewID()
 	a, b := watch(t, all[0].bus, id), watch(t, all[1].bus, id)
@@ -416,6 +418,7 @@ func TestDrain(t *testing.T) {
 // listener on every node has received every change of its mailbox, from the streams or from the
 // feed.
 func TestFlappingNetwork(t *testing.T) {
+	t.Parallel()
 	feed := new(memoryFeed)
 	all := startAll(t, 3, 20_000, func(_ int, o *Options) { o.Feed, o.RepairInterval = feed, 200*time.Millisecond })
 	var ids []mailbox.ID

@@ -11,6 +11,7 @@ import (
 
 	"github.com/starling-mail/starling/autoconfig"
 	"github.com/starling-mail/starling/internal/newmail/push"
+	"github.com/starling-mail/starling/internal/testsupport/emptystore"
 	"github.com/starling-mail/starling/mailbox"
 	"github.com/starling-mail/starling/mailstore/sqlite"
 )
@@ -88,7 +89,7 @@ func TestAdministrators(t *testing.T) {
 
 // TestAddAndRemoveUsers lets an administrator add, remove and restore a user, and change the aliases.
 func TestAddAndRemoveUsers(t *testing.T) {
-	store, err := sqlite.Open(t.Context(), sqlite.Options{Dir: t.TempDir(), RemovedRetention: time.Hour})
+	store, err := emptystore.Open(t, sqlite.Options{RemovedRetention: time.Hour})
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -205,7 +206,7 @@ func TestDevices(t *testing.T) {
 
 // TestAddPhone: after a mistake, the form comes back with the error and the entries.
 func TestAddPhone(t *testing.T) {
-	store, err := sqlite.Open(t.Context(), sqlite.Options{Dir: t.TempDir()})
+	store, err := emptystore.Open(t, sqlite.Options{})
 	if err != nil {
 		t.Fatal(err)
 	}

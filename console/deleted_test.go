@@ -6,6 +6,7 @@ import (
 	"time"
 
 	"github.com/starling-mail/starling/admin"
+	"github.com/starling-mail/starling/internal/testsupport/emptystore"
 	"github.com/starling-mail/starling/mailbox"
 	"github.com/starling-mail/starling/mailstore"
 	"github.com/starling-mail/starling/mailstore/sqlite"
@@ -13,7 +14,7 @@ import (
 
 // TestRestore: users restore their deleted messages, and administrators those of others.
 func TestRestore(t *testing.T) {
-	store, err := sqlite.Open(t.Context(), sqlite.Options{Dir: t.TempDir(), DeletedRetention: time.Hour})
+	store, err := emptystore.Open(t, sqlite.Options{DeletedRetention: time.Hour})
 	if err != nil {
 		t.Fatal(err)
 	}

@@ -7,6 +7,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/starling-mail/starling/internal/testsupport/emptystore"
 	"github.com/starling-mail/starling/mailbox"
 	"github.com/starling-mail/starling/mailstore/sqlite"
 )
@@ -54,7 +55,7 @@ func TestPages(t *testing.T) {
 
 // TestSorting: the users with the most mail, or the latest login, come first.
 func TestSorting(t *testing.T) {
-	store, err := sqlite.Open(t.Context(), sqlite.Options{Dir: t.TempDir()})
+	store, err := emptystore.Open(t, sqlite.Options{})
 	if err != nil {
 		t.Fatal(err)
 	}

@@ -32,6 +32,7 @@ var namedArguments = map[string]string{
 
 // TestEveryCommandOnAMailboxWithoutRights: such a mailbox looks like one that does not exist (RFC 4314 §6).
 func TestEveryCommandOnAMailboxWithoutRights(t *testing.T) {
+	t.Parallel()
 	for name, needed := range imapserver.RightsOnNamed() {
 		t.Run(name, func(t *testing.T) {
 			arguments, known := namedArguments[strings.TrimPrefix(name, "UID ")]

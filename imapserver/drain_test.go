@@ -16,6 +16,7 @@ import (
 // ones first. A command in progress is answered before its connection ends. Commands that the
 // client has sent after it do not run.
 func TestDrain(t *testing.T) {
+	t.Parallel()
 	const waiting, group = 25, 10
 	settings := imapserver.DefaultSettings()
 	settings.ParkAfter = time.Millisecond
@@ -87,6 +88,7 @@ func TestDrain(t *testing.T) {
 
 // TestDrainEnds shows that the remaining connections continue when the context of Drain ends.
 func TestDrainEnds(t *testing.T) {
+	t.Parallel()
 	h := newHost(t, imapserver.DefaultSettings())
 	addr := h.listen(imapserver.ListenerOptions{})
 	one, two := h.login(addr), h.login(addr)

@@ -160,6 +160,7 @@ func searchKeys(mails []string) *rapid.Generator[wire.SearchKey] {
 // TestSearchIndex: SEARCH finds the same messages without an index, with an index that also returns
 // wrong messages, and with an index that fails.
 func TestSearchIndex(t *testing.T) {
+	t.Parallel()
 	mails := messagetest.Mails(5, 40)
 	model := newSearchModel(mails)
 	h := newHost(t, imapserver.DefaultSettings())
@@ -195,6 +196,7 @@ func TestSearchIndex(t *testing.T) {
 // TestSearchEnds: a SEARCH for the ends of its result, or for remembered matches, has the answer of a
 // search that reads all messages.
 func TestSearchEnds(t *testing.T) {
+	t.Parallel()
 	mails := messagetest.Mails(5, 120)
 	model := newSearchModel(mails)
 	model.seed.Store(3)
@@ -242,6 +244,7 @@ func (s *textCounter) Page(ctx context.Context, box mailbox.ID, uids imap.UIDSet
 
 // TestSearchReadsLittle: the first page reads few messages, and no match is read twice.
 func TestSearchReadsLittle(t *testing.T) {
+	t.Parallel()
 	mails := slices.Repeat([]string{"Subject: x\r\n\r\nbudget\r\n"}, 200)
 	model := newSearchModel(mails)
 	model.seed.Store(1)
@@ -264,6 +267,7 @@ func TestSearchReadsLittle(t *testing.T) {
 // TestSearchFuzzyIndex: FUZZY finds the same messages, with the same relevancy, with and without
 // the real index.
 func TestSearchFuzzyIndex(t *testing.T) {
+	t.Parallel()
 	mails := messagetest.Mails(6, 120)
 	h := newHost(t, imapserver.DefaultSettings())
 	h.add(mails)
@@ -357,6 +361,7 @@ func (partlyRead) Attachments(_ context.Context, _ mailbox.ID, uids imap.UIDSet,
 // TestSearchLeavesOut: the client is told if the index lacks attachments of the messages that it
 // searches by their text.
 func TestSearchLeavesOut(t *testing.T) {
+	t.Parallel()
 	h := newHost(t, imapserver.DefaultSettings())
 	h.deliver(4, 100)
 	_, c := h.beside(partlyRead{})

@@ -37,6 +37,7 @@ func (s *rowCounter) Page(ctx context.Context, box mailbox.ID, uids imap.UIDSet,
 // TestSift: in a large mailbox, searches with few matches read few messages, and all searches find
 // the same messages as with keys that give no filter.
 func TestSift(t *testing.T) {
+	t.Parallel()
 	h := newHost(t, imapserver.DefaultSettings())
 	inbox, err := h.store.Lookup(t.Context(), h.user.Account, "INBOX")
 	if err != nil {

@@ -81,6 +81,7 @@ func (c *client) compress() *client {
 }
 
 func TestCompress(t *testing.T) {
+	t.Parallel()
 	settings := imapserver.DefaultSettings()
 	settings.KeepAlive = 50 * time.Millisecond // longer than ParkAfter
 	h := newHost(t, settings)

@@ -25,6 +25,7 @@ var sortCommands = []string{"SORT (ARRIVAL)", "SORT (CC)", "SORT (DATE)", "SORT 
 // TestSortRemote sorts and threads the same messages directly on a server and through a second
 // server that relays the mail of the first: the responses must be equal.
 func TestSortRemote(t *testing.T) {
+	t.Parallel()
 	h := newHost(t, imapserver.DefaultSettings())
 	inbox, err := h.store.Lookup(t.Context(), h.user.Account, "INBOX")
 	if err != nil {

@@ -45,6 +45,7 @@ func TestChunks(t *testing.T) {
 // TestIncompleteChunk: the last chunk is shorter than announced. The message must not be delivered,
 // and not be refused for good, because the sender would then return it.
 func TestIncompleteChunk(t *testing.T) {
+	t.Parallel()
 	for name, test := range map[string]struct {
 		timeout time.Duration
 		then    func(*testServer, *dialogue)

@@ -16,6 +16,7 @@ import (
 
 	"github.com/emersion/go-imap/v2"
 
+	"github.com/starling-mail/starling/internal/testsupport/emptystore"
 	"github.com/starling-mail/starling/mailbox"
 	"github.com/starling-mail/starling/mailstore"
 	"github.com/starling-mail/starling/mailstore/sqlite"
@@ -64,7 +65,7 @@ var (
 
 // realStore opens an embedded store with the users of crowd, and returns their INBOXes.
 func realStore(t *testing.T, dir string) (*sqlite.Store, []mailbox.ID) {
-	s, err := sqlite.Open(t.Context(), sqlite.Options{Dir: dir})
+	s, err := sqlite.Open(t.Context(), sqlite.Options{Dir: dir, Reserve: emptystore.SmallReserve})
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -168,7 +169,7 @@ func TestFaultAtEachStep(t *testing.T) {
 			empty(t, store, boxes)
 			wantBlobs(t, name, store, dir, 0)
 			if fault == "crash" {
-				after, err := sqlite.Open(ctx, sqlite.Options{Dir: crashed})
+				after, err := sqlite.Open(ctx, sqlite.Options{Dir: crashed, Reserve: emptystore.SmallReserve})
 				if err != nil {
 					t.Fatal(err)
 				}

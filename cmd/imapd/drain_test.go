@@ -84,6 +84,7 @@ func want(t *testing.T, what string, got func() string, want string) {
 // TestDrainIsUndone: during the delay, clients are served as usual. A second drain is refused.
 // "cluster drain --off" ends the first one, and then the server accepts clients as before.
 func TestDrainIsUndone(t *testing.T) {
+	t.Parallel()
 	p, file, client, ready, connects := drainable(t)
 	want(t, "before", ready, "ready")
 	first := startDrain(t, file, "--delay", "1h")
@@ -113,6 +114,7 @@ func TestDrainIsUndone(t *testing.T) {
 // TestDrainIsInterrupted: when the command "cluster drain" is interrupted, the drain stops, and the
 // node stays unready.
 func TestDrainIsInterrupted(t *testing.T) {
+	t.Parallel()
 	p, file, _, ready, _ := drainable(t)
 	d := startDrain(t, file, "--delay", "1h")
 	d.expect(t, "no longer ready")
@@ -130,6 +132,7 @@ func TestDrainIsInterrupted(t *testing.T) {
 
 // TestStopWhileDraining: SIGTERM stops a server that is being drained.
 func TestStopWhileDraining(t *testing.T) {
+	t.Parallel()
 	p, file, client, _, _ := drainable(t)
 	d := startDrain(t, file, "--delay", "1h")
 	d.expect(t, "no longer ready")

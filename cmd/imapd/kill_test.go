@@ -14,6 +14,7 @@ import (
 // TestImportSurvivesKill kills an import, or the server that it uses, at several moments, and runs
 // the import again. Each message is stored once, with its UID.
 func TestImportSurvivesKill(t *testing.T) {
+	t.Parallel()
 	if testing.Short() {
 		t.Skip("takes some seconds")
 	}

@@ -23,7 +23,8 @@ func TestMain(m *testing.M) {
 }
 
 // testConfig is a configuration that listens only on Unix sockets and hashes passwords cheaply.
-const testConfig = `
+// With the default reserve, each start would fill more than 40 MiB with zeros.
+const testConfig = `store.reserve = "3MiB"
 [server]
 data_dir = "data"
 log_format = "json"
@@ -40,9 +41,6 @@ argon2_time = 1
 address = "unix:lmtp.sock"
 protocol = "lmtp"
 `
-
-// smallReserve may precede testConfig. By default, each start fills more than 40 MiB with zeros.
-const smallReserve = `store.reserve = "3MiB"`
 
 // TestScripts runs the scripts in testdata/script. In the mode "socket", the command "server" starts a
 // server, and subcommands use its control socket. In the mode "direct", which only CI adds, it does
@@ -63,7 +61,8 @@ func TestScripts(t *testing.T) {
 				Setup: func(e *testscript.Env) error {
 					e.Setenv("IMAPD_CONFIG", filepath.Join(e.WorkDir, "config.toml"))
 					e.Setenv("MODE", mode)
-					return os.WriteFile(filepath.Join(e.WorkDir, "config.toml"), []byte(smallReserve+testConfig), 0o600)
+					e.Setenv("GOGC", "400") // most commands then end before their first garbage collection
+					return os.WriteFile(filepath.Join(e.WorkDir, "config.toml"), []byte(testConfig), 0o600)
 				},
 				Condition: func(cond string) (bool, error) { return cond == mode, nil },
 				Cmds: map[string]func(*testscript.TestScript, bool, []string){

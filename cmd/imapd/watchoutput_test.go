@@ -10,6 +10,7 @@ import (
 )
 
 func TestFailingMailBlocksUntilItIsGone(t *testing.T) {
+	t.Parallel()
 	flags := &watchFlags{exec: "exit 3"}
 	var said strings.Builder
 	out := &watchOutput{flags: flags, stdout: io.Discard, stderr: &said}

@@ -16,6 +16,7 @@ import (
 	"github.com/starling-mail/starling/eventbus/durable"
 	"github.com/starling-mail/starling/eventbus/durable/durabletest"
 	"github.com/starling-mail/starling/eventbus/eventbustest"
+	"github.com/starling-mail/starling/internal/testsupport/emptystore"
 	"github.com/starling-mail/starling/mailstore"
 	"github.com/starling-mail/starling/mailstore/postgres"
 	"github.com/starling-mail/starling/mailstore/postgres/pgtest"
@@ -64,7 +65,7 @@ func TestSQLite(t *testing.T) {
 			if first != nil {
 				return first.Share(publish)
 			}
-			s, err := sqlite.Open(t.Context(), sqlite.Options{Dir: t.TempDir(), Publish: publish})
+			s, err := emptystore.Open(t, sqlite.Options{Publish: publish})
 			if err != nil {
 				t.Fatal(err)
 			}

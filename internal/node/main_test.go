@@ -10,6 +10,7 @@ import (
 	"github.com/rs/zerolog"
 
 	"github.com/starling-mail/starling/config"
+	"github.com/starling-mail/starling/internal/testsupport/emptystore"
 	"github.com/starling-mail/starling/mailstore/memory"
 )
 
@@ -65,6 +66,8 @@ func startQuiet(t *testing.T, c *config.Config) (*Server, func()) {
 	c.Listen = nil
 	c.TLS.Certificates = nil
 	c.Server.ControlSocket = filepath.Join(t.TempDir(), "control")
+	c.Store.Reserve = emptystore.SmallReserve
+	writeEmptyStores(t, c)
 	s, err := Start(t.Context(), c, Options{Log: zerolog.Nop()})
 	if err != nil {
 		t.Fatal(err)

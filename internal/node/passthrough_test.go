@@ -117,6 +117,7 @@ func TestPassthroughSessionsEndWithTheirPassword(t *testing.T) {
 
 // TestDrainedNodePassesNobodyThrough: "drained" is true for the passthrough too, until clients are admitted again.
 func TestDrainedNodePassesNobodyThrough(t *testing.T) {
+	t.Parallel()
 	s, logIn := passthroughNode(t)
 	ask := logIn("own password")
 	var steps []admin.DrainStep

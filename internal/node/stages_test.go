@@ -158,6 +158,7 @@ func TestStatusOfSpamAtStandby(t *testing.T) {
 
 // TestSlowLoginInTheThrottle: the status and the user's report both name the setting.
 func TestSlowLoginInTheThrottle(t *testing.T) {
+	t.Parallel()
 	c := load(t, plaintextIMAP)
 	c.Auth.ThrottleBase = 5 * time.Second
 	s := runConfigured(t, c)

@@ -19,6 +19,7 @@ import (
 // TestClusterFacts: a node is missing after it has stopped, unless it was drained. Its vote is missing
 // in both cases.
 func TestClusterFacts(t *testing.T) {
+	t.Parallel()
 	keys := filepath.Join(t.TempDir(), "cluster.keys")
 	write(t, keys, cluster.NewKey().String())
 	start := func(name string, join ...string) (*Server, func()) {

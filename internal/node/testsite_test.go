@@ -65,6 +65,7 @@ func (s *testSite) configure(keys string) *config.Config {
 func (s *testSite) start(c *config.Config, o Options) *testSite {
 	s.t.Helper()
 	o.File, o.Log, o.SetLevel = s.path("config.toml"), zerolog.New(&s.lines), func(string) {}
+	writeEmptyStores(s.t, c)
 	var err error
 	s.Server, err = Start(s.t.Context(), c, o)
 	s.must(err)
@@ -86,14 +87,24 @@ func (s *testSite) start(c *config.Config, o Options) *testSite {
 func runSite(t *testing.T, keys string) *testSite {
 	t.Helper()
 	s := newTestSite(t)
-	c := s.configure(keys)
-	if c.Store.Kind != config.StoreNone {
-		emptystore.Write(t, s.dir)
+	return s.start(s.configure(keys), Options{})
+}
+
+// writeEmptyStores saves a server the migrations at its first start.
+func writeEmptyStores(t *testing.T, c *config.Config) {
+	t.Helper()
+	var dirs []string
+	if c.Store.Kind == config.StoreSQLite {
+		dirs = append(dirs, c.Server.DataDir)
 	}
 	if len(c.Upstreams) > 0 {
-		emptystore.Write(t, s.path("upstream-events"))
+		dirs = append(dirs, filepath.Join(c.Server.DataDir, "upstream-events"))
 	}
-	return s.start(c, Options{})
+	for _, dir := range dirs {
+		if _, err := os.Stat(filepath.Join(dir, "mail.db")); errors.Is(err, os.ErrNotExist) {
+			emptystore.Write(t, dir)
+		}
+	}
 }
 
 func (s *testSite) must(err error) {

@@ -5,6 +5,7 @@ import (
 	"context"
 	"testing"
 
+	"github.com/starling-mail/starling/internal/base/defaults"
 	"github.com/starling-mail/starling/mailstore"
 )
 
@@ -14,7 +15,7 @@ func TestAppendAllocs(t *testing.T) {
 	if testing.Short() {
 		t.Skip("short runs use the race detector, under which sync.Pool drops items at random")
 	}
-	s := open(t, Options{})
+	s := open(t, Options{Reserve: defaults.StoreReserve})
 	_, inbox := account(t, s, "ada")
 	s.stop() // maintenance would count too
 	s.tasks.Wait()

@@ -13,6 +13,7 @@ import (
 	"github.com/emersion/go-imap/v2"
 
 	"github.com/starling-mail/starling/blob"
+	"github.com/starling-mail/starling/internal/base/defaults"
 	"github.com/starling-mail/starling/mailbox"
 	"github.com/starling-mail/starling/mailstore"
 	"github.com/starling-mail/starling/mailstore/sqlite/sqlite3"
@@ -276,7 +277,7 @@ func TestBackupElsewhere(t *testing.T) {
 // TestLogAfterLongRead: the writer does not move the pages that a backup has kept in SQLite's log.
 func TestLogAfterLongRead(t *testing.T) {
 	t.Parallel()
-	s := open(t, Options{})
+	s := open(t, Options{Reserve: defaults.StoreReserve})
 	s.stop() // otherwise another goroutine empties the log
 	s.tasks.Wait()
 	size := func() (n int64) {

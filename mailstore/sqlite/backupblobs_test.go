@@ -10,6 +10,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/starling-mail/starling/internal/base/defaults"
 	"github.com/starling-mail/starling/mailstore"
 )
 
@@ -151,7 +152,7 @@ func TestBackupOfDamage(t *testing.T) {
 	for name, damage := range blobDamage {
 		for format, uncompressed := range map[string]bool{"frames": false, "plain": true} {
 			t.Run(name+" "+format, func(t *testing.T) {
-				s := open(t, Options{Inline: 1000, Uncompress: uncompressed})
+				s := open(t, Options{Inline: 1000, Uncompress: uncompressed, Reserve: defaults.StoreReserve})
 				_, inbox := account(t, s, "ada")
 				add(t, s, inbox, mail(1, 20_000))
 				var file string

@@ -16,6 +16,7 @@ import (
 	"github.com/emersion/go-imap/v2"
 
 	"github.com/starling-mail/starling/blob"
+	"github.com/starling-mail/starling/internal/base/defaults"
 	"github.com/starling-mail/starling/mailbox"
 )
 
@@ -164,7 +165,7 @@ func TestDamagedBackup(t *testing.T) {
 // reports that the earlier ones are not.
 func TestBackupAfterDamage(t *testing.T) {
 	t.Parallel()
-	s, _, inbox := populated(t, Options{})
+	s, _, inbox := populated(t, Options{Reserve: defaults.StoreReserve})
 	dir := t.TempDir()
 	if err := s.Backup(t.Context(), dir); err != nil {
 		t.Fatal(err)

@@ -36,7 +36,7 @@ func TestFullBackupDisk(t *testing.T) {
 			damaged := name != "intact"
 			folder := t.TempDir()
 			smallDisk(t, folder, "4m")
-			s := open(t, Options{NoMaintenance: true, Uncompress: true, Reserve: 3 << 20})
+			s := open(t, Options{NoMaintenance: true, Uncompress: true})
 			_, inbox := account(t, s, "ada")
 			for n := 1; n <= 5; n++ {
 				expungeAll(t, s, inbox, n)
@@ -95,7 +95,7 @@ func TestFullDiskKeepsNewestBackup(t *testing.T) {
 		t.Run(fmt.Sprintf("%d backups, keep %d", c.before, c.keep), func(t *testing.T) {
 			folder := t.TempDir()
 			smallDisk(t, folder, "4m")
-			s := open(t, Options{NoMaintenance: true, Uncompress: true, Reserve: 3 << 20})
+			s := open(t, Options{NoMaintenance: true, Uncompress: true})
 			_, inbox := account(t, s, "ada")
 			for n := range c.before {
 				add(t, s, inbox, mail(n, 100_000))
@@ -127,7 +127,7 @@ func TestRoomForOnlyBackup(t *testing.T) {
 	if !exists(fullDevice) {
 		t.Skip("this system has no " + fullDevice)
 	}
-	s, folder := open(t, Options{NoMaintenance: true, Reserve: 3 << 20}), t.TempDir()
+	s, folder := open(t, Options{NoMaintenance: true}), t.TempDir()
 	_, inbox := account(t, s, "ada")
 	noError(t, s.Backup(t.Context(), folder))
 	add(t, s, inbox, mail(1, 300))
@@ -144,7 +144,7 @@ func TestRoomForOnlyBackup(t *testing.T) {
 
 // TestLostEarlierBackup: later backups work, and report the loss.
 func TestLostEarlierBackup(t *testing.T) {
-	s, folder := open(t, Options{NoMaintenance: true, Reserve: 3 << 20}), t.TempDir()
+	s, folder := open(t, Options{NoMaintenance: true}), t.TempDir()
 	_, inbox := account(t, s, "ada")
 	for n := range 3 {
 		add(t, s, inbox, mail(n, 300))
@@ -159,7 +159,7 @@ func TestLostEarlierBackup(t *testing.T) {
 
 // TestVanishedBackups checks the changes that an operator may make to a folder with backups.
 func TestVanishedBackups(t *testing.T) {
-	s := open(t, Options{NoMaintenance: true, Reserve: 3 << 20})
+	s := open(t, Options{NoMaintenance: true})
 	account(t, s, "ada")
 	backUp := func(t *testing.T, folder string, vanished bool) {
 		t.Helper()

@@ -16,7 +16,7 @@ import (
 
 // threeBackups returns a store and its folder. Each backup has one large message that the others lack.
 func threeBackups(t *testing.T) (*Store, *Backups) {
-	s, folder := open(t, Options{NoMaintenance: true, Uncompress: true, Inline: 1000, Reserve: 3 << 20}), t.TempDir()
+	s, folder := open(t, Options{NoMaintenance: true, Uncompress: true, Inline: 1000}), t.TempDir()
 	_, inbox := account(t, s, "ada")
 	for n := 1; n <= 3; n++ {
 		expungeAll(t, s, inbox, n)
@@ -55,7 +55,7 @@ func TestPruneAfterMishap(t *testing.T) {
 // TestNoRoomAtCostOfBetterBackup: the newest backup has one damaged message in its database.
 func TestNoRoomAtCostOfBetterBackup(t *testing.T) {
 	t.Parallel()
-	s, folder := open(t, Options{NoMaintenance: true, Reserve: 3 << 20}), t.TempDir()
+	s, folder := open(t, Options{NoMaintenance: true}), t.TempDir()
 	_, inbox := account(t, s, "ada")
 	addLarge(t, s, inbox, 1, 1)
 	noError(t, s.Backup(t.Context(), folder))
@@ -71,7 +71,7 @@ func TestNoRoomAtCostOfBetterBackup(t *testing.T) {
 }
 
 func TestFirstBackupOnFullDisk(t *testing.T) {
-	s, folder := open(t, Options{NoMaintenance: true, Uncompress: true, Reserve: 3 << 20}), t.TempDir()
+	s, folder := open(t, Options{NoMaintenance: true, Uncompress: true}), t.TempDir()
 	_, inbox := account(t, s, "ada")
 	add(t, s, inbox, mail(1, 2_000_000))
 	smallDisk(t, folder, "1m")
@@ -85,14 +85,14 @@ func TestBackupOfUnusedStoreIsReplaced(t *testing.T) {
 	t.Parallel()
 	folder := t.TempDir()
 	for range 2 {
-		noError(t, open(t, Options{NoMaintenance: true, Reserve: 3 << 20}).Backup(t.Context(), folder))
+		noError(t, open(t, Options{NoMaintenance: true}).Backup(t.Context(), folder))
 	}
 }
 
 // TestBackupOfStoreOneCommitBehind has no record of the blobs' owner either.
 func TestBackupOfStoreOneCommitBehind(t *testing.T) {
 	t.Parallel()
-	s, folder := open(t, Options{NoMaintenance: true, Reserve: 3 << 20}), t.TempDir()
+	s, folder := open(t, Options{NoMaintenance: true}), t.TempDir()
 	account(t, s, "ada")
 	noError(t, s.Backup(t.Context(), folder))
 	noError(t, s.ownerFile().Delete(t.Context()))

@@ -12,7 +12,7 @@ import (
 
 // smallStore returns a store with one message in its database, and one in a blob of 5,000 bytes.
 func smallStore(t *testing.T) *Store {
-	s := open(t, Options{NoMaintenance: true, Uncompress: true, Inline: 1000, Reserve: 3 << 20})
+	s := open(t, Options{NoMaintenance: true, Uncompress: true, Inline: 1000})
 	_, inbox := account(t, s, "ada")
 	add(t, s, inbox, mail(1, 500))
 	add(t, s, inbox, mail(2, 5000))

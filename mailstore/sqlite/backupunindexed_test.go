@@ -15,7 +15,7 @@ import (
 // TestBackupWithoutIndex: the newest backup can be read and restored, but none can be added.
 func TestBackupWithoutIndex(t *testing.T) {
 	t.Parallel()
-	s := open(t, Options{NoMaintenance: true, Reserve: 3 << 20})
+	s := open(t, Options{NoMaintenance: true})
 	_, inbox := account(t, s, "ada")
 	original := t.TempDir()
 	add(t, s, inbox, mail(1, 300))
@@ -65,7 +65,7 @@ func TestDamagedBackupWithoutIndex(t *testing.T) {
 	t.Parallel()
 	for _, name := range []string{"page", "message"} {
 		t.Run(name, func(t *testing.T) {
-			s, folder := open(t, Options{NoMaintenance: true, Reserve: 3 << 20}), t.TempDir()
+			s, folder := open(t, Options{NoMaintenance: true}), t.TempDir()
 			_, inbox := account(t, s, "ada")
 			add(t, s, inbox, mail(1, 300))
 			if name == "message" {

@@ -16,7 +16,7 @@ import (
 func TestOutdatedBlobs(t *testing.T) {
 	for name, withRecord := range map[string]bool{"with record": true, "of an earlier version": false} {
 		t.Run(name, func(t *testing.T) {
-			s := open(t, Options{Inline: 1000, NoMaintenance: true, Reserve: 3 << 20})
+			s := open(t, Options{Inline: 1000, NoMaintenance: true})
 			_, inbox := account(t, s, "ada")
 			addLarge(t, s, inbox, 1, 2)
 			noError(t, s.Close())
@@ -53,7 +53,7 @@ func TestOutdatedBlobs(t *testing.T) {
 		})
 	}
 	t.Run("lost before a crash", func(t *testing.T) {
-		s := open(t, Options{Inline: 1000, NoMaintenance: true, Reserve: 3 << 20})
+		s := open(t, Options{Inline: 1000, NoMaintenance: true})
 		_, inbox := account(t, s, "ada")
 		addLarge(t, s, inbox, 1, 1)
 		noError(t, s.exec(t.Context(), "age", `UPDATE messages SET saved = saved - 3600`))

@@ -11,7 +11,7 @@ import (
 // TestResumeCleanupOnClone: a clone cannot take the blobs while the original runs.
 func TestResumeCleanupOnClone(t *testing.T) {
 	t.Parallel()
-	original := open(t, Options{NoMaintenance: true, Reserve: 3 << 20})
+	original := open(t, Options{NoMaintenance: true})
 	account(t, original, "ada")
 	o := original.o
 	o.Dir = t.TempDir()

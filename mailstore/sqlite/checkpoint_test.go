@@ -10,6 +10,7 @@ import (
 	"github.com/emersion/go-imap/v2"
 	lib "modernc.org/sqlite/lib"
 
+	"github.com/starling-mail/starling/internal/base/defaults"
 	"github.com/starling-mail/starling/mailbox"
 	"github.com/starling-mail/starling/mailstore"
 	"github.com/starling-mail/starling/mailstore/sqlite/sqlite3"
@@ -31,7 +32,7 @@ func fillLog(t *testing.T, s *Store, n int) {
 // reader needs old pages, the log grows; afterwards it is used from its beginning again.
 func TestLogSize(t *testing.T) {
 	t.Parallel()
-	s := open(t, Options{})
+	s := open(t, Options{Reserve: defaults.StoreReserve})
 	size := func() int64 {
 		info, err := os.Stat(s.path + "-wal")
 		if err != nil {
@@ -87,7 +88,7 @@ func TestFailedCheckpoint(t *testing.T) {
 		mu.Unlock()
 		run()
 	})
-	s := open(t, Options{VFS: v.name})
+	s := open(t, Options{VFS: v.name, Reserve: defaults.StoreReserve})
 	_, inbox := account(t, s, "ada")
 	s.stop()
 	s.tasks.Wait()
@@ -161,7 +162,7 @@ func TestBusyWriter(t *testing.T) {
 // TestPace checks that a large change waits during a checkpoint, while other users can write.
 func TestPace(t *testing.T) {
 	t.Parallel()
-	s, _, from, to := crowd(t, Options{largeCopy: manyMessages}, 2*manyMessages)
+	s, _, from, to := crowd(t, Options{largeCopy: manyMessages, Reserve: defaults.StoreReserve}, 2*manyMessages)
 	_, inbox := account(t, s, "grace")
 	all := imap.UIDSet{{Start: 1, Stop: 2 * manyMessages}}
 	for name, change := range map[string]func() error{

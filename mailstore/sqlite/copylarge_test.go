@@ -7,6 +7,7 @@ import (
 
 	"github.com/emersion/go-imap/v2"
 
+	"github.com/starling-mail/starling/internal/base/defaults"
 	"github.com/starling-mail/starling/mailbox"
 	"github.com/starling-mail/starling/mailbox/uidset"
 	"github.com/starling-mail/starling/mailstore"
@@ -125,7 +126,7 @@ func TestOthersWriteMeanwhile(t *testing.T) {
 func TestMoveAllOrNothing(t *testing.T) {
 	t.Parallel()
 	const n = 2000
-	s, _, from, to := crowd(t, Options{}, n)
+	s, _, from, to := crowd(t, Options{Reserve: defaults.StoreReserve}, n)
 	done := make(chan error, 1)
 	go func() {
 		_, err := s.Move(t.Context(), from, to, imap.UIDSet{{Start: 1, Stop: n}})

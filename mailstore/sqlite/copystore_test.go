@@ -38,7 +38,7 @@ func readBackup(t *testing.T, folder, user string) (n int, omissions []string) {
 
 // TestSnapshotAsBackup reads the folder of a running store, with and without parts of its log.
 func TestSnapshotAsBackup(t *testing.T) {
-	s := open(t, Options{Inline: 1000, NoMaintenance: true, Reserve: 3 << 20})
+	s := open(t, Options{Inline: 1000, NoMaintenance: true})
 	_, inbox := account(t, s, "ada")
 	addLarge(t, s, inbox, 1, 2)
 	noError(t, s.Close())
@@ -73,7 +73,7 @@ func TestSnapshotAsBackup(t *testing.T) {
 			if errors.Is(err, cleanup.ErrLostLog) != c.lost || err != nil && !c.lost {
 				t.Fatalf("restore: got %v, want a loss: %v", err, c.lost)
 			}
-			restored := open(t, Options{Dir: dir, Reserve: 3 << 20})
+			restored := open(t, Options{Dir: dir})
 			if n := len(messages(t, restored, inbox)); (n < 8) != c.lost {
 				t.Errorf("got %d of 8 restored messages, want a loss: %v", n, c.lost)
 			}
@@ -90,7 +90,7 @@ func TestSnapshotAsBackup(t *testing.T) {
 // TestCopyOfDatabaseFile: a copy of a running store lacks the log and its mark, and the record beside
 // the blobs is not ahead yet. The same files of a closed store are complete.
 func TestCopyOfDatabaseFile(t *testing.T) {
-	s := open(t, Options{NoMaintenance: true, Reserve: 3 << 20})
+	s := open(t, Options{NoMaintenance: true})
 	_, inbox := account(t, s, "ada")
 	noError(t, s.Close())
 	s = open(t, s.o)

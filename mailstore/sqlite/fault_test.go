@@ -13,6 +13,7 @@ import (
 	lib "modernc.org/sqlite/lib"
 
 	"github.com/starling-mail/starling/blob/fs"
+	"github.com/starling-mail/starling/internal/base/defaults"
 	"github.com/starling-mail/starling/internal/testsupport/testwait"
 	"github.com/starling-mail/starling/mailbox"
 	"github.com/starling-mail/starling/mailstore"
@@ -44,7 +45,7 @@ func TestDatabaseFaults(t *testing.T) {
 				return 0
 			}, nil)
 			var told published
-			s := open(t, Options{VFS: v.name, Publish: told.publish})
+			s := open(t, Options{VFS: v.name, Publish: told.publish, Reserve: defaults.StoreReserve})
 			a, inbox := account(t, s, "ada")
 			d := receive(t, s, mail(1, 3000))
 			defer d.Discard()

@@ -10,6 +10,7 @@ import (
 
 	"github.com/emersion/go-imap/v2"
 
+	"github.com/starling-mail/starling/internal/base/defaults"
 	"github.com/starling-mail/starling/mailbox"
 	"github.com/starling-mail/starling/mailstore"
 )
@@ -30,7 +31,7 @@ func TestDiskFull(t *testing.T) {
 			if err := os.WriteFile(ballast, make([]byte, 2<<20), 0o600); err != nil {
 				t.Fatal(err)
 			}
-			s := open(t, Options{Dir: filepath.Join(dir, "store"), Uncompress: true})
+			s := open(t, Options{Dir: filepath.Join(dir, "store"), Uncompress: true, Reserve: defaults.StoreReserve})
 			_, inbox := account(t, s, "ada")
 			m := mail(1, size)
 			fill := func() (n int, err error) {
@@ -98,7 +99,7 @@ func TestExpungeOnFullDisk(t *testing.T) {
 		t.Skipf("cannot mount a small file system here: %v", err)
 	}
 	defer syscall.Unmount(dir, syscall.MNT_DETACH)
-	o := Options{Dir: filepath.Join(dir, "store"), Uncompress: true}
+	o := Options{Dir: filepath.Join(dir, "store"), Uncompress: true, Reserve: defaults.StoreReserve}
 	s := open(t, o)
 	a, inbox := account(t, s, "ada")
 	trash, err := s.Create(t.Context(), a, "Trash", nil)

@@ -10,6 +10,7 @@ import (
 
 	"github.com/emersion/go-imap/v2"
 
+	"github.com/starling-mail/starling/internal/base/defaults"
 	"github.com/starling-mail/starling/mailbox"
 	"github.com/starling-mail/starling/mailbox/uidset"
 	"github.com/starling-mail/starling/mailstore"
@@ -95,7 +96,7 @@ func TestLogOnFullDisk(t *testing.T) {
 		t.Skipf("cannot mount a small file system here: %v", err)
 	}
 	defer syscall.Unmount(dir, syscall.MNT_DETACH)
-	s := open(t, Options{Dir: filepath.Join(dir, "store"), Uncompress: true})
+	s := open(t, Options{Dir: filepath.Join(dir, "store"), Uncompress: true, Reserve: defaults.StoreReserve})
 	_, inbox := account(t, s, "ada")
 	stored := 0
 	err := s.read(t.Context(), "test", func(c *sqlite3.Conn) error {

@@ -12,7 +12,7 @@ import (
 func TestDamagedLog(t *testing.T) {
 	t.Parallel()
 	const count = 20
-	s := open(t, Options{NoMaintenance: true, Reserve: 3 << 20})
+	s := open(t, Options{NoMaintenance: true})
 	_, inbox := account(t, s, "ada")
 	noError(t, s.Close())
 	s = open(t, s.o)

@@ -62,7 +62,7 @@ func TestLostLog(t *testing.T) {
 		"last commit": func(log string, size int64) error { return os.Truncate(log, size-1) },
 	}
 	for state, moved := range map[string]int{"only in the log": 0, "half moved": count / 2, "all moved": count} {
-		s := open(t, Options{NoMaintenance: true, Reserve: 3 << 20})
+		s := open(t, Options{NoMaintenance: true})
 		_, inbox := account(t, s, "ada")
 		noError(t, s.Close())
 		s = open(t, s.o)
@@ -103,7 +103,7 @@ func TestLostLog(t *testing.T) {
 // TestLostLogComesBack puts a log back after the store has continued without it.
 func TestLostLogComesBack(t *testing.T) {
 	t.Parallel()
-	s := open(t, Options{NoMaintenance: true, Reserve: 3 << 20})
+	s := open(t, Options{NoMaintenance: true})
 	_, inbox := account(t, s, "ada")
 	addLarge(t, s, inbox, 1, 3)
 	o, database := crashed(t, s)
@@ -116,7 +116,7 @@ func TestLostLogComesBack(t *testing.T) {
 // TestNewerLog copies another database next to the log of a crashed store.
 func TestNewerLog(t *testing.T) {
 	t.Parallel()
-	s := open(t, Options{NoMaintenance: true, Reserve: 3 << 20})
+	s := open(t, Options{NoMaintenance: true})
 	_, inbox := account(t, s, "ada")
 	addLarge(t, s, inbox, 1, 1)
 	earlierRun := closedDatabase(t, s)
@@ -131,7 +131,7 @@ func TestNewerLog(t *testing.T) {
 	for name, wrong := range map[string][]byte{
 		"earlier run":   earlierRun,
 		"earlier log":   earlierLog,
-		"another store": closedDatabase(t, open(t, Options{NoMaintenance: true, Reserve: 3 << 20})),
+		"another store": closedDatabase(t, open(t, Options{NoMaintenance: true})),
 		"empty file":    nil,
 	} {
 		t.Run(name, func(t *testing.T) {

@@ -11,7 +11,7 @@ import (
 // TestStaleLog copies a running store, and then the stopped one over that copy.
 func TestStaleLog(t *testing.T) {
 	t.Parallel()
-	s := open(t, Options{Dir: filepath.Join(t.TempDir(), "a ?%#b"), NoMaintenance: true, Reserve: 3 << 20})
+	s := open(t, Options{Dir: filepath.Join(t.TempDir(), "a ?%#b"), NoMaintenance: true})
 	_, inbox := account(t, s, "ada")
 	addLarge(t, s, inbox, 1, 3)
 	log, err := os.ReadFile(s.path + "-wal")

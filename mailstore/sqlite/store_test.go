@@ -23,6 +23,9 @@ func open(t testing.TB, o Options) *Store {
 	if o.Dir == "" {
 		o.Dir = dirWithSchema(t)
 	}
+	if _, isBenchmark := t.(*testing.B); o.Reserve == 0 && !isBenchmark {
+		o.Reserve = 3 << 20 // by default, each store fills more than 40 MiB with zeros
+	}
 	s, err := Open(t.Context(), o)
 	if err != nil {
 		t.Fatal(err)

@@ -11,6 +11,7 @@ import (
 	"github.com/starling-mail/starling/admin"
 	"github.com/starling-mail/starling/auth"
 	"github.com/starling-mail/starling/internal/storage/importlog"
+	"github.com/starling-mail/starling/internal/testsupport/emptystore"
 	"github.com/starling-mail/starling/mailbox"
 	"github.com/starling-mail/starling/mailstore"
 	"github.com/starling-mail/starling/mailstore/sqlite"
@@ -45,7 +46,7 @@ func (s *site) must(err error) {
 }
 
 func (s *site) open(dir string) {
-	db, err := sqlite.Open(s.Context(), sqlite.Options{Dir: dir, Reserve: -1, NoMaintenance: true, RemovedRetention: time.Hour})
+	db, err := sqlite.Open(s.Context(), sqlite.Options{Dir: dir, Reserve: emptystore.SmallReserve, NoMaintenance: true, RemovedRetention: time.Hour})
 	s.must(err)
 	s.Cleanup(func() { db.Close() })
 	names, err := auth.NewNormalizer(auth.NameOptions{})

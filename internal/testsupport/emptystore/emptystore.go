@@ -24,6 +24,18 @@ func Dir(t testing.TB) string {
 	return dir
 }
 
+// SmallReserve is a value for sqlite.Options.Reserve. It also keeps SQLite's log small. By default, each
+// store fills more than 40 MiB with zeros when it is opened.
+const SmallReserve = 3 << 20
+
+// Open opens an empty store with a small reserve in a temporary folder. The caller closes it.
+func Open(t testing.TB, o sqlite.Options) (*sqlite.Store, error) {
+	t.Helper()
+	o.Dir = Dir(t)
+	o.Reserve = SmallReserve
+	return sqlite.Open(t.Context(), o)
+}
+
 // Write puts an empty store into a folder, which it creates if necessary. Each such store gets its own
 // identity when it is opened.
 func Write(t testing.TB, dir string) {
