@@ -17,14 +17,18 @@ import (
 var Releases = []string{"ff14820", "c11812ba", "1b9258a0", "ac222cb2", "25381ea7", "d2fe9bb7", "984677b3", "2f0c82ee", "3e41ecc7"}
 
 // LastWithOldElection is the last release whose nodes elect the watchers of a backend's mailboxes
-// among themselves (ADR 0090). Tests with it are slow variants.
+// among themselves (ADR 0090).
 const LastWithOldElection = "25381ea7"
 
 var buildingRelease sync.Mutex
 
 // BuildRelease builds the imapd of a released commit from the history of this repository, once.
+// A test with any but the oldest or the newest release is a slow variant, see SkipIfShort.
 func BuildRelease(t *testing.T, commit string) string {
 	t.Helper()
+	if commit != Releases[0] && commit != Releases[len(Releases)-1] {
+		SkipIfShort(t)
+	}
 	buildingRelease.Lock()
 	defer buildingRelease.Unlock()
 	path := Binary + "-" + commit // Main removes the folder

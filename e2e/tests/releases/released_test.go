@@ -27,24 +27,14 @@ var releasedUsers = []string{"alice@example.org", "bob@example.org"}
 // jumps matches numbers that continue far ahead after a restore, so that no number is used twice.
 var jumps = regexp.MustCompile(`(UIDNEXT|HIGHESTMODSEQ|MODSEQ) \(?\d+\)?`)
 
-// similarReleases have the same schemas as the release after them. Their tests are slow variants.
-var similarReleases = []string{e2e.LastWithOldElection, "d2fe9bb7", "984677b3"}
-
 // TestReleasedStores opens stores that released versions have written. IMAP must show the same as
 // with the old version, and the store must have no faults. The old version must still be usable after
 // the upgrade, and its backups must be readable.
 func TestReleasedStores(t *testing.T) {
 	t.Parallel()
-	build := func(t *testing.T, commit string) string {
-		t.Helper()
-		if slices.Contains(similarReleases, commit) {
-			e2e.SkipIfShort(t)
-		}
-		return e2e.BuildRelease(t, commit)
-	}
 	for _, commit := range e2e.Releases {
 		t.Run(commit+"/sqlite", func(t *testing.T) {
-			old := build(t, commit)
+			old := e2e.BuildRelease(t, commit)
 			n, data := releasedNode(t, old, nil)
 			want := n.fill(t)
 			backup := filepath.Join(t.TempDir(), "backup")
@@ -79,7 +69,7 @@ func TestReleasedStores(t *testing.T) {
 			restored.same(t, want, jumps)
 		})
 		t.Run(commit+"/postgres", func(t *testing.T) {
-			old, db := build(t, commit), e2e.StartPostgres(t)
+			old, db := e2e.BuildRelease(t, commit), e2e.StartPostgres(t)
 			n, _ := releasedNode(t, old, node.Settings{"store": {"kind": "postgres", "postgres": map[string]any{"dsn": db.URL("postgres")}}})
 			want := n.fill(t)
 			n.restart(t, e2e.Binary)

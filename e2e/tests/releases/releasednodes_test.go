@@ -24,9 +24,6 @@ func TestReleasedNodes(t *testing.T) {
 	t.Parallel()
 	for _, commit := range e2e.Releases {
 		t.Run(commit, func(t *testing.T) {
-			if commit != e2e.Releases[0] && commit != e2e.Releases[len(e2e.Releases)-1] {
-				e2e.SkipIfShort(t)
-			}
 			const repair = 2 * time.Second
 			old := e2e.BuildRelease(t, commit)
 			db := e2e.StartPostgres(t)
