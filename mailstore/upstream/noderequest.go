@@ -6,7 +6,6 @@ import (
 	"errors"
 	"slices"
 	"sync"
-	"sync/atomic"
 
 	"github.com/starling-mail/starling/internal/peers/nodemsg"
 	"github.com/starling-mail/starling/internal/proxy/connpool"
@@ -45,19 +44,15 @@ func (s *Store) roomMaker(upstream string) func(context.Context, string) bool {
 		request := slices.Concat([]byte{nodemsg.Verify, needRoom}, id[:], make([]byte, len(connpool.Fingerprint{})))
 		ctx, cancel := context.WithCancel(ctx)
 		defer cancel()
-		var madeRoom atomic.Bool
-		var asking sync.WaitGroup
-		for _, node := range s.o.Peers.Others() {
-			asking.Go(func() {
-				reply, err := s.ask(ctx, node, request)
-				if err == nil && bytes.Equal(reply, []byte{1}) {
-					madeRoom.Store(true)
-					cancel()
-				}
-			})
-		}
-		asking.Wait()
-		return madeRoom.Load()
+		answers := nodemsg.AskAll(s.o.Peers.Others(), func(node string) bool {
+			reply, err := s.ask(ctx, node, request)
+			madeRoom := err == nil && bytes.Equal(reply, []byte{1})
+			if madeRoom {
+				cancel()
+			}
+			return madeRoom
+		})
+		return slices.Contains(answers, true)
 	}
 }
 

@@ -43,7 +43,7 @@ func TestWhoExplainsLateMail(t *testing.T) {
 	t.Parallel()
 	d := e2e.StartDovecot(t, dovecot.Config{PerUser: 6, Capability: dovecot.NoQResync, NoSync: true}, "ada")
 	nodes := e2e.FolderPlan(t, 2, d.IMAP, nil, map[string]any{"poll_min": "200ms", "poll_max": "1s"}).Start(t)
-	hasAll(t, e2e.Administer(t, nodes[0], "", "who", e2e.User), "Backend:  server, address "+d.IMAP, `matches the pattern "*"`, "0 connections")
+	hasAll(t, e2e.Administer(t, nodes[0], "", "who", e2e.User), "Backend:  server, address "+d.IMAP, `matches the pattern "*"`, "No clients are connected.")
 
 	// A client of the other node is refused, and leaves.
 	gone := e2e.RawSession(t, nodes[1].IMAP, e2e.User)

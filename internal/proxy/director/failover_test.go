@@ -100,7 +100,7 @@ func (s *failoverSim) step() {
 			s.broken[address] = true
 		}
 	case 3, 4, 5: // a verdict, right or wrong
-		s.anyNode().healthOf(address).TestFailed(nil, resultFailed.Err, true)
+		s.anyNode().healthOf(address).CalloutFailed(nil, resultFailed.Err, true)
 	case 6:
 		s.anyNode().BeginRefusal(testServers[0], Refusal{})
 		s.refusing = true
@@ -146,7 +146,7 @@ func (s *failoverSim) checkRecovery() {
 	bad := testServers[0]
 	s.broken = map[string]bool{bad: true}
 	for range 5 {
-		s.anyNode().healthOf(bad).TestFailed(nil, resultFailed.Err, true)
+		s.anyNode().healthOf(bad).CalloutFailed(nil, resultFailed.Err, true)
 		for _, address := range testServers[1:] {
 			for _, d := range s.nodes {
 				d.healthOf(address).Served(health.LMTP, "another user", resultOK)
