@@ -36,6 +36,7 @@ func sections(imapd string, messages int) []section {
 		{"cost", proxyCost(imapd)},
 		{"people", people(imapd, realisticUsers)},
 		{"proxy", proxies(imapd)},
+		{"distance", distance(imapd)},
 		{"relay", relayMode(imapd, relayUsers)},
 		{"latency", notificationLatency(imapd)},
 		{"folders", folders(imapd, folderUsers)},

@@ -69,7 +69,7 @@ func run(ctx context.Context) (err error) {
 		case "compare":
 			return []section{{scenes: ownStore(binary)}}, nil
 		case "proxies":
-			return []section{{scenes: people(binary, cmp.Or(*users, realisticUsers))}, {scenes: proxies(binary)}}, nil
+			return []section{{scenes: people(binary, cmp.Or(*users, realisticUsers))}, {scenes: proxies(binary)}, {scenes: distance(binary)}}, nil
 		case "relay":
 			return []section{{scenes: relayMode(binary, cmp.Or(*users, relayUsers))}}, nil
 		case "folders":

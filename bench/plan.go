@@ -2,7 +2,6 @@ package main
 
 import (
 	"fmt"
-	"time"
 
 	"github.com/starling-mail/starling/e2e/dovecot"
 	"github.com/starling-mail/starling/e2e/node"
@@ -230,19 +229,6 @@ func proxies(imapd string) []scene {
 				// Each client skips 15 messages, so Starling requests none in advance.
 				unread("random_2k", "reading 2 KB messages in other order", "-n 16"+small),
 				unread("random_20k", "reading 20 KB messages in other order", "-n 16"+larger),
-			},
-		},
-		{
-			table:  table,
-			users:  users,
-			behind: &busyDovecot,
-			delay:  40 * time.Millisecond,
-			peers:  []peer{front, nginxPeer("128k"), direct},
-			list: []measurement{
-				delay("far_select", "SELECT, server 40 ms away", "select -mailbox far -fill 200"),
-				delay("far_store", "UID STORE, server 40 ms away", "store -mailbox far -fill 200"),
-				delay("far_copy", "UID COPY, server 40 ms away", "copy -mailbox far -fill 200"),
-				delay("far_append", "APPEND of 4 KB, server 40 ms away", "append -mailbox new -size 4096"),
 			},
 		},
 	}

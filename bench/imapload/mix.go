@@ -67,16 +67,10 @@ var operations = map[string]func(o *options, w *worker) error{
 		w.next += o.n
 		return w.c.cmd("UID FETCH "+uid+" (BODY.PEEK[])", nil)
 	},
-	"store": func(_ *options, w *worker) error {
-		// Each command changes the flag. A STORE without effect is much faster, so the median of a
-		// mixture would be the time of either kind, by chance.
-		uid, sign := w.anyUID(), " -"
-		w.flagged[uid] = !w.flagged[uid]
-		if w.flagged[uid] {
-			sign = " +"
-		}
-		return w.c.cmd("UID STORE "+uid+sign+`FLAGS (\Flagged)`, nil)
-	},
+	"store":      func(o *options, w *worker) error { return w.c.cmd(storeCommand(o, w, w.anyUID()), nil) },
+	"pipefetch":  pipelined(fetchCommand),
+	"pipestore":  pipelined(storeCommand),
+	"pipeappend": pipelined(appendCommand),
 }
 
 func (w *worker) anyUID() string { return w.uids[w.rnd.Intn(len(w.uids))] }
@@ -109,7 +103,7 @@ func (w *worker) prepare(o *options, i int) (err error) {
 	}
 	w.next, w.flagged = i, map[string]bool{}
 	w.uids, err = w.c.search("ALL")
-	if err != nil || o.op != "store" {
+	if err != nil || !strings.HasSuffix(o.op, "store") {
 		return err
 	}
 	flagged, err := w.c.search("FLAGGED")

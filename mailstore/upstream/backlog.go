@@ -8,9 +8,12 @@ import (
 	"github.com/starling-mail/starling/mailstore/upstream/conn"
 )
 
-// maxBacklog limits the updates in a backlog. Beyond that, the watcher reads its mailbox again.
-// There is room for the answer to the largest STORE of package imapserver.
-const maxBacklog = 1 << 16
+const (
+	// maxBacklog limits the updates in a backlog. Beyond that, the watcher reads its mailbox again.
+	maxBacklog = 8192
+	// maxExpected limits the further room for the responses to STORE.
+	maxExpected = 1 << 16
+)
 
 // A backlog collects the updates of a mailbox while commands use the watcher's connection. So the watcher
 // can continue there without reading the mailbox again.
@@ -20,6 +23,7 @@ type backlog struct {
 
 	mu        sync.Mutex
 	updates   []conn.Update
+	expected  int  // see expect
 	broken    bool // updates is incomplete, or the mailbox is no longer selected
 	abandoned bool // the watcher has ended, or uses another connection
 }
@@ -53,6 +57,16 @@ func (b *backlog) follow(u conn.Update) {
 	}
 }
 
+// expect makes room for the new flags of so many messages. b may be nil.
+func (b *backlog) expect(messages uint32) {
+	if b == nil {
+		return
+	}
+	b.mu.Lock()
+	defer b.mu.Unlock()
+	b.expected = min(b.expected+int(min(messages, maxExpected)), maxExpected)
+}
+
 // record adds u, and reports whether it is the first update.
 func (b *backlog) record(u conn.Update) (first, abandoned bool) {
 	b.mu.Lock()
@@ -61,7 +75,7 @@ func (b *backlog) record(u conn.Update) (first, abandoned bool) {
 	case b.abandoned, u.Kind == conn.Flags:
 	case u.Kind == conn.Left:
 		b.broken = true
-	case len(b.updates) == maxBacklog:
+	case len(b.updates) >= maxBacklog+b.expected:
 		b.broken = true
 	default:
 		u.UIDs = slices.Clone(u.UIDs)

@@ -145,7 +145,7 @@ func (f *mirrorSyncer) open(ctx context.Context, c *conn.Conn, mode selectMode, 
 	} else {
 		err = f.fetch(ctx, c, l, conn.Fetch{UIDs: imap.UIDSet{{Start: 1}}}, opening)
 	}
-	if l.command.CondStore && mayRefuseExtension(l.command.Err) && c.Err() == nil {
+	if c.Caps().Has(imap.CapCondStore) && mayRefuseExtension(l.command.Err) && c.Err() == nil {
 		questions = nil
 		err = c.Do(ctx, l.restart(f.box, c, mode)...) // a last command is repeated without its extension
 	}

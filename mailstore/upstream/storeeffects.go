@@ -116,7 +116,8 @@ func (s *Store) findOtherEffects(ctx context.Context, f *flagBatch) {
 		s.resyncSoon(b, written)
 		change = b.unknownChanges(nil)
 	} else {
-		change = s.resyncAfterWrite(ctx, b, written)
+		s.tellOthers(b, written)
+		change = b.resyncFor(ctx, resyncRequest{written: written, inBacklog: !hasFailed && f.backlog.isPending()})
 	}
 	for _, w := range waiting {
 		w.change = change

@@ -36,6 +36,7 @@ type backend struct {
 	gates         map[*gate]string  // open connections, with their users after the login
 	down          bool
 	refuseNext    map[string]string // answers for a node's next command with a name
+	refusedPrefix string            // of commands that are always refused; "": none
 	beforeCommand map[string]func() // see runBefore
 	duringSearch  func()            // is called during the next search for shortNeedle
 	duringStall   func()            // see dueStall

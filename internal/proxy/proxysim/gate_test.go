@@ -38,6 +38,7 @@ type gate struct {
 	uidValidity uint32 // of this mailbox; 0 unless the server has opened it
 	exists      uint32 // the number of its messages that the server has reported
 	lastTag     string // the connection ends instead of this command
+	replies     string // see delayReplies
 	stalled     bool   // see stall
 	held        string // responses that wait for the end of a stall, or in IDLE for scenario.reportDelay
 }
@@ -75,6 +76,9 @@ func (g *gate) respond(data []byte) {
 			text = g.withHighestModSeq(text, end)
 		}
 	}
+	if g.fromNode && s.delaysReplies {
+		text = g.delayReplies(text)
+	}
 	late := g.stalled || g.idling && s.reportDelay > 0
 	if late {
 		if g.held == "" && !g.stalled {
@@ -87,6 +91,24 @@ func (g *gate) respond(data []byte) {
 	if !late {
 		g.send(text)
 	}
+}
+
+// delayedReply matches the replies that Dovecot sends only after further commands.
+var delayedReply = regexp.MustCompile(`(?m)^s\d+ OK (\[HIGHESTMODSEQ \d+\] )?(UID (FETCH|STORE|MOVE|SEARCH) completed|moved)\r\n`)
+
+// delayReplies returns text without such replies. They follow when the server has nothing to do. mu is held.
+func (g *gate) delayReplies(text string) string {
+	replies := strings.Join(delayedReply.FindAllString(text, -1), "")
+	if replies != "" && g.replies == "" {
+		time.AfterFunc(time.Microsecond, func() {
+			g.mu.Lock()
+			defer g.mu.Unlock()
+			g.send(g.replies)
+			g.replies = ""
+		})
+	}
+	g.replies += replies
+	return delayedReply.ReplaceAllString(text, "")
 }
 
 func (g *gate) send(text string) {
@@ -125,7 +147,7 @@ func (g *gate) run() {
 	b := g.backend
 	defer g.inner.HangUp()
 	defer b.locked(func() { delete(b.gates, g) })
-	lines := bufio.NewReader(g.outer)
+	lines := bufio.NewReaderSize(g.outer, 16<<10)
 	for {
 		pipelined := lines.Buffered() > 0
 		line, err := lines.ReadString('\n')
@@ -201,6 +223,9 @@ func (g *gate) pass(line string) {
 		b.locked(func() {
 			refusal = b.refuseNext[name]
 			delete(b.refuseNext, name)
+			if b.refusedPrefix != "" && strings.HasPrefix(command, b.refusedPrefix) {
+				refusal = "NO [NOPERM] Permission denied"
+			}
 		})
 	}
 	if refusal != "" {

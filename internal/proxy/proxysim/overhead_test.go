@@ -168,9 +168,6 @@ func budgetFor(command string, direct cost) budget {
 	b := budget{len(direct.commands) + extraCommands, direct.roundTrips + extraRoundTrips, octetsFactor*direct.octets + extraOctets}
 	name, _, _ := strings.Cut(strings.TrimPrefix(command, "UID "), " ")
 	switch name {
-	case "SELECT", "EXAMINE": // without QRESYNC, the watcher opens the mailbox too, and lists it
-		b.commands++
-		b.roundTrips++
 	case "APPEND": // the NOOP that shows whether the selected mailbox still exists
 		b.roundTrips++
 	case "FETCH": // the flags that the node does not have yet, and those after the STORE of \Seen

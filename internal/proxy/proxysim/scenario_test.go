@@ -127,6 +127,8 @@ type scenario struct {
 	roundTrip  time.Duration // to the backend
 	jitter     time.Duration // the longest random delay that the backend adds to a round trip
 	jitterSeed uint64
+	// delaysReplies lets the responses of pipelined commands overtake earlier replies to a node, as at Dovecot.
+	delaysReplies bool
 	// reportDelay is the time that the backend takes to report a change in IDLE.
 	reportDelay   time.Duration
 	loginDelay    time.Duration

@@ -175,3 +175,15 @@ func TestClientHurriesTheDialOfAnotherAddress(t *testing.T) {
 	s.expect(Ended{Conn: firstConn, ByBackend: true})
 	s.expect(command(2001), Hurry{d.Conn})
 }
+
+// A firewall has forgotten all spare connections.
+func TestTimeoutsDoNotAddUp(t *testing.T) {
+	s := newScript(t, Traits{}, 1)
+	s.expect(LoggedIn{Credential: credentialID, Conn: firstConn + 1})
+	s.expect(LoggedIn{Credential: credentialID, Conn: firstConn + 2})
+	s.expect(s.after(Slow), Standby{firstConn}, Standby{firstConn + 1}, Standby{firstConn + 2})
+	s.expect(command(2001), Preempt{firstConn + 2})
+	s.expect(s.after(Slow - 1))
+	s.expect(s.after(1), Preempt{firstConn}, Preempt{firstConn + 1})
+	s.expectDial(s.after(s.account.limits.Stall()))
+}

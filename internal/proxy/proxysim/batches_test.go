@@ -1,0 +1,285 @@
+package proxysim
+
+import (
+	"fmt"
+	"regexp"
+	"strings"
+	"sync"
+	"sync/atomic"
+	"testing"
+	"testing/synctest"
+	"time"
+
+	"github.com/starling-mail/starling/internal/testsupport/testwait"
+)
+
+const (
+	distantRoundTrip = 100 * time.Millisecond
+	batchSize        = 20
+)
+
+// atDistance runs a test at each kind of backend.
+func atDistance(t *testing.T, name string, test func(t *testing.T, r *pipelineRun)) {
+	for backend, hidden := range backendKinds {
+		if hidden == withoutExtensions {
+			hidden += " ESEARCH"
+		}
+		t.Run(fmt.Sprintf("%.40s, %s", name, backend), func(t *testing.T) {
+			synctest.Test(t, func(t *testing.T) {
+				testwait.LimitBubble(t)
+				s := scenario{hidden: strings.Fields(hidden), dovecot: true, noWebhooks: true, delaysReplies: true, roundTrip: distantRoundTrip}
+				r := newPipelineRun(t, s, true)
+				elapse(time.Second)
+				test(t, r)
+			})
+		})
+	}
+}
+
+// numbered returns batchSize commands, in which "#" is replaced by descending UIDs. "##" has two digits.
+func numbered(command string) (commands []string) {
+	for uid := batchSize + 1; uid > 1; uid-- {
+		padded := strings.ReplaceAll(command, "##", fmt.Sprintf("%02d", uid))
+		commands = append(commands, strings.ReplaceAll(padded, "#", fmt.Sprint(uid)))
+	}
+	return commands
+}
+
+func numberedUpload(name string) string { return "APPEND " + name + " {13+}\r\nSubject: ##\r\n" }
+
+// countAnswers returns the number of answers that contain a text.
+func countAnswers(answers []string, text string) (n int) {
+	for _, answer := range answers {
+		if strings.Contains(answer, text) {
+			n++
+		}
+	}
+	return n
+}
+
+// expectRoundTrips runs commands after a pause. The round trip that ends IDLE does not count.
+func (r *pipelineRun) expectRoundTrips(t *testing.T, most int, commands ...string) {
+	t.Helper()
+	elapse(2 * time.Second)
+	r.backend.takeCommands()
+	began := time.Now()
+	answers := r.sender.pipeline(commands)
+	if countAnswers(answers, " OK") != len(commands) {
+		t.Errorf("%.40s: got %.80q", commands[0], answers)
+	}
+	if n := int(time.Since(began)/distantRoundTrip) - 1; n > most {
+		t.Errorf("%.40s: %d round trips, want %d; the backend got %.60q", commands[0], n, most, r.backend.takeCommands())
+	}
+}
+
+func TestBatchTakesOneRoundTrip(t *testing.T) {
+	for _, command := range []string{
+		"STATUS f# (MESSAGES SIZE)",
+		"STATUS f# (MESSAGES RECENT)",
+		"UID FETCH # (FLAGS BODY.PEEK[]<0.#>)",
+		`UID STORE # +FLAGS (\Seen)`,
+		`UID STORE # +FLAGS.SILENT (Label#)`,
+		"UID COPY # f#",
+		"UID MOVE # Lists",
+		numberedUpload("Lists"),
+		numberedUpload("Work"),
+	} {
+		atDistance(t, command, func(t *testing.T, r *pipelineRun) {
+			r.admin.pipeline(numbered("CREATE f#"))
+			r.expectRoundTrips(t, 1, numbered(command)...)
+		})
+	}
+}
+
+func TestQuestionsShareRoundTrip(t *testing.T) {
+	atDistance(t, "small mailbox", func(t *testing.T, r *pipelineRun) {
+		r.backend.locked(func() {
+			r.backend.beforeCommand["UID STORE"] = func() { r.admin.run(`UID STORE 7 +FLAGS (\Draft)`) }
+		})
+		r.expectRoundTrips(t, 1, `UID STORE 3 +FLAGS (\Seen)`)
+		if got := r.sender.flagsOf([]int{3, 7}); !strings.Contains(got, `Seen" "\\Draft`) {
+			t.Errorf("beside another writer, the client knows %s", got)
+		}
+		r.expectRoundTrips(t, 1, r.newMessage("Work", smallSize))
+		r.expectRoundTrips(t, 1, "SELECT Lists")
+	})
+	if testing.Short() {
+		return // thousands of messages are slow under the race detector
+	}
+	atDistance(t, "large mailbox", func(t *testing.T, r *pipelineRun) {
+		r.admin.run("SELECT Lists")
+		for range 12 {
+			r.admin.run("COPY 2:* Lists")
+		}
+		r.admin.run("UID STORE 5:9 +FLAGS (One Two Three)")
+		r.expectRoundTrips(t, 1, "SELECT Lists")
+		r.expectRoundTrips(t, 1, "UID FETCH "+strings.Join(numbered("#00"), ",")+" FLAGS")
+		r.expectRoundTrips(t, 1, "SELECT Work")
+		reopening := 1
+		if r.lacks("QRESYNC") && !r.lacks("CONDSTORE") {
+			reopening = 2 // the changed flags follow the UIDs
+		}
+		r.expectRoundTrips(t, reopening, "SELECT Lists")
+		r.expectRoundTrips(t, 1, "UID FETCH 1:* FLAGS")
+		r.expectRoundTrips(t, 1, `UID STORE 1:* +FLAGS.SILENT (\Seen)`)
+	})
+}
+
+func TestEachCommandOfBatchHasItsResponses(t *testing.T) {
+	for command, want := range map[string]string{
+		"UID MOVE # Lists":                  `^\* OK \[COPYUID \d+ # \d+\] moved\n\* # EXPUNGE\n(\* \d+ RECENT\n)?t\d+ OK`,
+		`UID STORE # +FLAGS (\Seen)`:        `^\* # FETCH \(UID # FLAGS \(\\Seen.*\nt\d+ OK`,
+		`UID STORE # +FLAGS.SILENT (\Seen)`: `^t\d+ OK`,
+	} {
+		atDistance(t, command, func(t *testing.T, r *pipelineRun) {
+			from := r.sender.position()
+			r.sender.pipeline(numbered(command))
+			for _, pattern := range numbered(want) {
+				var answer strings.Builder
+				for _, l := range r.sender.find(from, hasPrefix("t")) {
+					answer.WriteString(l.text + "\n")
+					from++
+				}
+				if !regexp.MustCompile(pattern).MatchString(answer.String()) {
+					t.Fatalf("got %q, want %s", &answer, pattern)
+				}
+			}
+		})
+	}
+}
+
+func TestRefusalsInBatch(t *testing.T) {
+	for _, command := range []string{"UID FETCH # BODY.PEEK[]", `UID STORE # +FLAGS (\Seen)`, "UID COPY # Lists", "UID MOVE # Lists"} {
+		atDistance(t, command, func(t *testing.T, r *pipelineRun) {
+			commands := numbered(command)
+			const refused = 4
+			r.backend.locked(func() { r.backend.refusedPrefix = strings.Join(strings.Fields(commands[refused])[:3], " ") + " " })
+			answers := r.sender.pipeline(commands)
+			if !strings.HasSuffix(answers[refused], " NO") || countAnswers(answers, " OK") != batchSize-1 {
+				t.Errorf("got %q, want NO only for number %d", answers, refused)
+			}
+		})
+	}
+}
+
+// addingCommands each add one message to Lists.
+var addingCommands = map[string]string{"APPEND": numberedUpload("Lists"), "UID COPY": "UID COPY # Lists", "UID MOVE": "UID MOVE # Lists"}
+
+// during calls f when the backend has answered some commands with this name. If f returns true, it has ended
+// the connection.
+func (b *backend) during(name string, answered int64, f func() (ended bool)) {
+	var count atomic.Int64
+	intercept := func(_ *gate, line string) bool {
+		if !strings.Contains(line, name) || count.Add(1) != answered+1 {
+			return false
+		}
+		elapse(time.Millisecond)
+		return f()
+	}
+	b.locked(func() { b.intercept = intercept })
+}
+
+func TestOutageInBatch(t *testing.T) {
+	const acknowledged = 7
+	restartDuring := func(r *pipelineRun, name string) {
+		r.backend.during(name, acknowledged, func() bool {
+			r.backend.restart(0)
+			return true
+		})
+	}
+	for name, command := range addingCommands {
+		atDistance(t, name, func(t *testing.T, r *pipelineRun) {
+			before := len(r.uidsOf("Lists"))
+			restartDuring(r, name)
+			answers := r.sender.pipeline(numbered(command))
+			if countAnswers(answers[:acknowledged], " OK") != acknowledged || countAnswers(answers, noAnswer) != batchSize-acknowledged {
+				t.Errorf("got %q, want %d times OK, and then BYE", answers, acknowledged)
+			}
+			if added := len(r.uidsOf("Lists")) - before; added != acknowledged {
+				t.Errorf("%d messages were added, want %d", added, acknowledged)
+			}
+		})
+	}
+	atDistance(t, "UID STORE", func(t *testing.T, r *pipelineRun) {
+		restartDuring(r, "UID STORE")
+		answers := r.sender.pipeline(append(numbered(`UID STORE # +FLAGS (\Deleted)`), "EXPUNGE"))
+		if countAnswers(answers, " OK") != acknowledged || answers[batchSize] != noAnswer || len(r.uidsOf("Work")) != pipelineMessages {
+			t.Errorf("got %q, want %d times OK, and no EXPUNGE", answers, acknowledged)
+		}
+	})
+	atDistance(t, "UID FETCH", func(t *testing.T, r *pipelineRun) {
+		restartDuring(r, "UID FETCH")
+		answers := r.sender.pipeline(numbered("UID FETCH # BODY.PEEK[]"))
+		if countAnswers(answers, " OK") != batchSize || countAnswers(answers, "Subject") != batchSize {
+			t.Errorf("got %q, want all messages", answers)
+		}
+	})
+}
+
+func TestStopInBatch(t *testing.T) {
+	for name, command := range addingCommands {
+		atDistance(t, name, func(t *testing.T, r *pipelineRun) {
+			before := len(r.uidsOf("Lists"))
+			var stopping sync.WaitGroup
+			r.backend.during(name, 3, func() bool {
+				stopping.Go(func() { r.cluster.leave(0) })
+				elapse(2 * time.Second)
+				return false
+			})
+			answers := r.sender.pipeline(numbered(command))
+			stopping.Wait()
+			if added := len(r.uidsOf("Lists")) - before; added != batchSize || countAnswers(answers, " OK") != batchSize {
+				t.Errorf("%d messages were added, and the client got %q", added, answers)
+			}
+		})
+	}
+}
+
+// The backend sends more messages before the first reply than the node holds.
+func TestBatchOfLargeMessages(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		r := newPipelineRun(t, scenario{delaysReplies: true, roundTrip: distantRoundTrip}, true)
+		const size = 1<<20 + 1
+		text := "Subject: large\r\n\r\n" + strings.Repeat(strings.Repeat("x", 998)+"\r\n", size/1000+1)
+		r.admin.run("CREATE Large")
+		r.admin.run(fmt.Sprintf("APPEND Large {%d+}\r\n%s", len(text), text))
+		r.admin.run("SELECT Large")
+		r.admin.pipeline(numbered("COPY 1 Large"))
+		r.sender.run("SELECT Large")
+		answers := r.sender.pipeline(numbered("UID FETCH # BODY.PEEK[]"))
+		if countAnswers(answers, fmt.Sprintf("BODY[] {%d}; Subject: large; t", len(text))) != batchSize || countAnswers(answers, " OK") != batchSize {
+			t.Errorf("got %q, want one message each", answers)
+		}
+	})
+}
+
+func TestNoCommandWaitsInSilence(t *testing.T) {
+	for _, commands := range [][]string{
+		{"NOOP"}, {"SELECT Lists"}, {`LIST "" *`}, {"CREATE New"}, {"EXPUNGE"}, {"UID SEARCH BODY x"}, {"GETQUOTAROOT INBOX"},
+		{"UID FETCH 1 BODY[]"}, numbered(numberedUpload("Work"))[:1], numbered(numberedUpload("Work")),
+		numbered("UID FETCH # BODY.PEEK[]"),
+	} {
+		atDistance(t, commands[0], func(t *testing.T, r *pipelineRun) {
+			slow := strings.Fields(commands[0])[0]
+			if strings.HasSuffix(commands[0], "BODY[]") {
+				slow = "UID STORE" // after a response that exceeds the node's buffer
+			}
+			r.backend.during(slow, 0, func() bool {
+				elapse(25 * time.Second)
+				return false
+			})
+			from, last := r.sender.position(), time.Now()
+			r.sender.pipeline(commands)
+			lines := r.sender.find(from, hasPrefix(fmt.Sprintf("t%d OK", r.sender.tags)))
+			if lines == nil {
+				t.Error("the command has failed")
+			}
+			for _, l := range lines {
+				if silence := l.at.Sub(last); silence > 11*time.Second {
+					t.Errorf("%v of silence before %.60q", silence, l.text)
+				}
+				last = l.at
+			}
+		})
+	}
+}
