@@ -448,3 +448,36 @@ func TestUntoldVanishSilently(t *testing.T) {
 		t.Errorf("UID 4:* is %s, want 3", got)
 	}
 }
+
+// TestTakeExpungesOf takes each range of each combination of expunged messages.
+func TestTakeExpungesOf(t *testing.T) {
+	const messages = 6
+	for expunged := range 1 << messages {
+		for first := imap.UID(1); first <= messages; first++ {
+			var x Index
+			var v View
+			x.AddRange(1, messages)
+			v.Raise(&x)
+			taken := imap.UIDSet{{Start: first, Stop: first + 2}}
+			var counted, want []imap.UID
+			for uid := imap.UID(1); uid <= messages; uid++ {
+				isGone := expunged>>(uid-1)&1 == 1
+				if isGone {
+					x.Remove(uid)
+					v.Expunged(uid)
+				}
+				counted = append(counted, uid)
+				if !isGone || !taken.Contains(uid) {
+					want = append(want, uid)
+				}
+			}
+
+			for n := range v.TakeExpungesOf(&x, taken).Numbers() {
+				counted = slices.Delete(counted, int(n)-1, int(n))
+			}
+			if !slices.Equal(counted, want) || int(v.Count(&x)) != len(want) {
+				t.Fatalf("%v of %06b: the client counts %v and the view %d, want %v", taken, expunged, counted, v.Count(&x), want)
+			}
+		}
+	}
+}
