@@ -20,6 +20,7 @@
 //   - Logins: login.go, credential.go, aliases.go, bridged.go, filter.go, stack.go.
 //   - The store or a backend: account*.go, spans.go, passon.go, labels.go. Package
 //     internal/proxy/contract describes the calls for a backend.
+//   - Pipelined commands for a backend: batch*.go, lookahead.go.
 //   - Relay mode: relay*.go.
 //   - Mailboxes: mailboxes.go, list.go, status.go.
 //   - The selected mailbox: select.go, resync.go, session.go, catchup.go.
@@ -28,7 +29,7 @@
 //   - SEARCH: search*.go (searchCommands, searcher), sift.go, find.go.
 //   - SORT and THREAD: sort*.go (sorter), thread_remote.go.
 //   - Updated search results: context*.go (contextUpdater).
-//   - Notifications: listen.go (IDLE), notify*.go (notifier, follower, reporter), applepush.go.
+//   - Notifications: idle.go, listen.go, notify*.go (notifier, follower, reporter), applepush.go.
 //   - Shared mailboxes: acl*.go (access, aclCommands), seen.go, post.go.
 //   - QUOTA and METADATA: quota.go (quotaCommands), metadata.go (metadataCommands).
 //   - Diagnosis: log.go, stats.go, stages.go, trace.go, refusals.go, badcommands.go.

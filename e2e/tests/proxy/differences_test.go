@@ -14,10 +14,6 @@ import (
 	"testing"
 
 	"github.com/starling-mail/starling/e2e"
-	"github.com/starling-mail/starling/e2e/courier"
-	"github.com/starling-mail/starling/e2e/cyrus"
-	"github.com/starling-mail/starling/e2e/dovecot"
-	"github.com/starling-mail/starling/e2e/node"
 )
 
 var (
@@ -40,25 +36,7 @@ func TestDifferences(t *testing.T) {
 		t.Fatal(err)
 	}
 	groups = slices.DeleteFunc(groups, func(g commandGroup) bool { return g.title != "" && !strings.Contains(g.title, *only) })
-	for _, server := range []struct {
-		name      string
-		separator string // in its mailbox names
-		capital   bool   // user names begin with a capital letter, which matters to the server
-		start     func(t *testing.T, users []string) (addr string)
-	}{
-		{"dovecot", ".", false, func(t *testing.T, users []string) string {
-			return e2e.StartDovecot(t, dovecot.Config{ACL: true, Metadata: true, Quota: "storage=10M"}, users...).IMAP
-		}},
-		{"cyrus", "/", false, func(t *testing.T, users []string) string {
-			s, err := cyrus.Start(t.Context(), cyrus.Config{Users: users, Password: e2e.Password})
-			return e2e.Started(t, s, err, cyrus.ErrMissing).IMAP
-		}},
-		{"courier", ".", true, func(t *testing.T, users []string) string {
-			s, err := courier.Start(t.Context(), courier.Config{Users: users, Password: e2e.Password})
-			return e2e.Started(t, s, err, courier.ErrMissing).IMAP
-		}},
-		{"starling", "/", false, startStarling},
-	} {
+	for _, server := range realServers {
 		t.Run(server.name, func(t *testing.T) {
 			if server.name != "dovecot" {
 				e2e.SkipIfShort(t)
@@ -75,16 +53,7 @@ func TestDifferences(t *testing.T) {
 				users = append(users, direct, behind)
 			}
 			addr := server.start(t, users)
-			n, err := node.New(e2e.Binary, t.TempDir(), node.Settings{
-				"store":    {"kind": "none"},
-				"imap":     {"plaintext_auth": "always"},
-				"auth":     {"throttle": false},
-				"upstream": {server.name: map[string]any{"address": addr, "tls": "none", "users": []string{"*"}}},
-			})
-			if err != nil {
-				t.Fatal(err)
-			}
-			e2e.Serve(t, n)
+			n := startProxyFor(t, server.name, addr)
 			found := make([][]difference, len(groups)-1)
 			var running sync.WaitGroup
 			free := make(chan struct{}, groupsAtOnce)
@@ -106,24 +75,6 @@ func TestDifferences(t *testing.T) {
 			}
 		})
 	}
-}
-
-// startStarling starts a node that stores the users' mail itself.
-func startStarling(t *testing.T, users []string) string {
-	t.Helper()
-	n, err := node.New(e2e.Binary, t.TempDir(), node.Settings{"imap": {"plaintext_auth": "always"}, "auth": {"throttle": false}})
-	if err != nil {
-		t.Fatal(err)
-	}
-	e2e.Serve(t, n)
-	var list strings.Builder
-	for _, name := range users {
-		fmt.Fprintf(&list, "%s:{PLAIN}%s\n", name, e2e.Password)
-	}
-	if _, err := n.Run(t.Context(), list.String(), "user", "import", "-"); err != nil {
-		t.Fatal(err)
-	}
-	return n.IMAP
 }
 
 // A difference is one between the two answers to a command.
