@@ -11,13 +11,14 @@ import (
 	"testing"
 
 	"github.com/starling-mail/starling/admin"
+	"github.com/starling-mail/starling/e2e/testhost"
 	"github.com/starling-mail/starling/internal/diagnosis/status"
 	"github.com/starling-mail/starling/internal/migration/plan"
 	"github.com/starling-mail/starling/mailstore/upstream/conn"
 	"github.com/starling-mail/starling/transfer/remote"
 )
 
-var seeds = flag.Uint64("seeds", 6, "number of random histories in TestHistories")
+var seeds = flag.Uint64("seeds", 0, "number of random histories in TestHistories; default 2, or 6 with STARLING_E2E=1")
 
 var places = []string{"old", "new", plan.Local}
 
@@ -57,8 +58,14 @@ type modelBackup struct {
 func TestHistories(t *testing.T) {
 	t.Parallel()
 	count := *seeds
-	if testing.Short() {
+	switch {
+	case count > 0:
+	case testing.Short():
 		count = 1
+	case testhost.Thorough():
+		count = 6
+	default:
+		count = 2
 	}
 	for seed := range count {
 		t.Run(fmt.Sprint(seed), func(t *testing.T) {

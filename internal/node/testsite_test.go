@@ -25,6 +25,7 @@ auth.default_domain = "example.org"
 auth.argon2_memory = "8KiB"
 auth.argon2_time = 1
 store.reserve = "1MiB" # also keeps the log small, which each start fills with zeros
+store.readers = 2 # each one parses the schema
 tls.certificates = []
 imap.plaintext_auth = "always"
 listen = [{ address = "127.0.0.1:0", protocol = "imap" }]

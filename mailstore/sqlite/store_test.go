@@ -2,6 +2,7 @@ package sqlite
 
 import (
 	"bytes"
+	"cmp"
 	"context"
 	"fmt"
 	"io"
@@ -23,8 +24,9 @@ func open(t testing.TB, o Options) *Store {
 	if o.Dir == "" {
 		o.Dir = dirWithSchema(t)
 	}
-	if _, isBenchmark := t.(*testing.B); o.Reserve == 0 && !isBenchmark {
-		o.Reserve = 3 << 20 // by default, each store fills more than 40 MiB with zeros
+	if _, isBenchmark := t.(*testing.B); !isBenchmark {
+		o.Reserve = cmp.Or(o.Reserve, 3<<20) // by default, each store fills more than 40 MiB with zeros
+		o.Readers = cmp.Or(o.Readers, 2)     // each one parses the schema
 	}
 	s, err := Open(t.Context(), o)
 	if err != nil {

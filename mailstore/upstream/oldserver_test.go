@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"net"
 	"slices"
+	"strconv"
 	"strings"
 
 	"github.com/emersion/go-imap/v2"
@@ -229,11 +230,13 @@ func (s *oldServer) listThese(uids imap.UIDSet) {
 // setOfText parses a set without "*".
 func setOfText(text string) (set imap.UIDSet) {
 	for part := range strings.SplitSeq(text, ",") {
-		var r imap.UIDRange
-		if n, _ := fmt.Sscanf(part, "%d:%d", &r.Start, &r.Stop); n == 1 {
-			r.Stop = r.Start
+		first, last, _ := strings.Cut(part, ":")
+		start, _ := strconv.ParseUint(first, 10, 32)
+		stop, err := strconv.ParseUint(last, 10, 32)
+		if err != nil {
+			stop = start
 		}
-		set.AddRange(r.Start, r.Stop)
+		set.AddRange(imap.UID(start), imap.UID(stop))
 	}
 	return set
 }
