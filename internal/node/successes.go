@@ -8,6 +8,7 @@ import (
 	"github.com/starling-mail/starling/internal/diagnosis/stage"
 	"github.com/starling-mail/starling/internal/diagnosis/status"
 	"github.com/starling-mail/starling/internal/peers/connections"
+	"github.com/starling-mail/starling/internal/peers/nodemsg"
 )
 
 // This file learns from the other nodes which accounts have worked. Nodes are asked only after failures.
@@ -39,8 +40,12 @@ func (s *Server) learnSuccesses(ctx context.Context) {
 	defer l.mu.Unlock()
 	ctx, cancel := context.WithTimeout(ctx, factsWait)
 	defer cancel()
-	var asking sync.WaitGroup
-	defer asking.Wait()
+	type question struct {
+		node    string
+		peer    *peerSuccesses
+		request connections.Request
+	}
+	var questions []question
 	earlier := l.peers
 	l.peers = make(map[uint64]*peerSuccesses)
 	for _, m := range s.member.Members() {
@@ -54,9 +59,13 @@ func (s *Server) learnSuccesses(ctx context.Context) {
 		l.peers[m.Instance] = peer
 		request, needed := s.successesRequest(peer)
 		if needed {
-			asking.Go(func() { s.learnFrom(ctx, m.Name, peer, request) })
+			questions = append(questions, question{m.Name, peer, request})
 		}
 	}
+	nodemsg.AskAll(questions, func(q question) struct{} {
+		s.learnFrom(ctx, q.node, q.peer, q.request)
+		return struct{}{}
+	})
 }
 
 // successesRequest returns the request for a node, and whether there is a reason to send it.
@@ -69,7 +78,7 @@ func (s *Server) successesRequest(peer *peerSuccesses) (request connections.Requ
 	request.AfterFailure = stages.NeedsRecipients(peer.recipientsAt)
 	// A node without recipients would take a refused connection to LMTP for an outage. And a standby
 	// keeps them for the active node, which may restart.
-	lacksRecipients := !stages.CanTest() && hasLMTP(s.config.Load())
+	lacksRecipients := !stages.CanCallOut() && hasLMTP(s.config.Load())
 	isDue := lacksRecipients && time.Since(peer.recipientsAt) >= status.Interval
 	if !isDue && !request.AfterFailure {
 		request.Action = connections.ListSuccesses
@@ -117,7 +126,7 @@ func (s *Server) answerSuccesses(r connections.Request) connections.Reply {
 	}
 	reply.Recipients = make(map[string]time.Time)
 	reply.RecipientServers = make(map[string]string)
-	// Recipients of other nodes are passed on only for a test. So a cluster whose nodes have all restarted
+	// Recipients of other nodes are passed on only for a callout. So a cluster whose nodes have all restarted
 	// starts anew.
 	if !r.AfterFailure && !s.frontends.Stages.HasDelivered() {
 		return reply
