@@ -187,7 +187,7 @@ func proxyFolder(t *testing.T) (dir, file string) {
 	backend := freeAddr(t)
 	_, backendFile := folder(t, "")
 	listener := fmt.Sprintf("[[listen]]\naddress = %q\nprotocol = 'imap'\n[imap]\nplaintext_auth = 'loopback'\n", backend)
-	write(t, backendFile, smallReserve+testConfig+listener)
+	write(t, backendFile, testConfig+listener)
 	addAda(t, backendFile)
 	start(t, "serve", "-c", backendFile).await("serving")
 
