@@ -11,7 +11,8 @@ import (
 
 // writeDebian writes the Debian package that debian/nfpm.yaml describes.
 func (r *release) writeDebian(tree, arch string) (_ string, err error) {
-	values := map[string]string{"VERSION": r.debianVersion(), "ARCH": arch, "TREE": tree, "SOURCE": r.source}
+	version := debianVersion(r.version, r.countCommits())
+	values := map[string]string{"VERSION": version, "ARCH": arch, "TREE": tree, "SOURCE": r.source}
 	if arch == "arm" {
 		values["ARCH"] = "arm7" // nfpm's name for Debian's armhf
 	}

@@ -49,9 +49,18 @@ func buildTime() (time.Time, error) {
 	return time.Unix(seconds, 0).UTC(), nil
 }
 
-// debianVersion returns the version without hyphens, which would begin Debian's revision:
-// 0.10.0+20270101054644.4e992b02. It sorts higher than 0+TIME.HASH, which releases up to 0.9.0 have.
-func (r *release) debianVersion() string {
-	number, commit, _ := strings.Cut(r.version, "-")
-	return number + "+" + strings.ReplaceAll(commit, "-", ".")
+// countCommits returns the length of the source's history, or 0 without git.
+func (r *release) countCommits() int {
+	output, _ := exec.Command("git", "-C", r.source, "rev-list", "--count", "HEAD").Output()
+	count, _ := strconv.Atoi(strings.TrimSpace(string(output)))
+	return count
+}
+
+// debianVersion returns a version without hyphens, which would begin Debian's revision:
+// 0.10.0+20270101054644.3120.4e992b02. The number of commits orders those of one second, as after a rebase.
+// Releases up to 0.9.0 have 0+TIME.HASH, which sorts lower.
+func debianVersion(version string, commits int) string {
+	number, commit, _ := strings.Cut(version, "-")
+	committed, hash, _ := strings.Cut(commit, "-")
+	return fmt.Sprintf("%s+%s.%d.%s", number, committed, commits, strings.ReplaceAll(hash, "-", "."))
 }
