@@ -3,13 +3,17 @@ package imapserver
 import (
 	"bytes"
 	"cmp"
+	"context"
 	"errors"
 	"slices"
+	"sync"
 	"time"
 
 	"github.com/emersion/go-imap/v2"
 
 	"github.com/starling-mail/starling/imapserver/wire"
+	"github.com/starling-mail/starling/internal/base/ending"
+	"github.com/starling-mail/starling/internal/base/pause"
 	"github.com/starling-mail/starling/internal/diagnosis/tracing"
 	"github.com/starling-mail/starling/internal/proxy/contract"
 	"github.com/starling-mail/starling/mailbox/uidset"
@@ -23,12 +27,15 @@ import (
 
 const (
 	maxBatchCommands = 128
+	// maxFirstAdditions limits the commands that add mail while the backend's speed is unknown. A planned end
+	// must be able to wait for all of them, since a client that repeats them duplicates the mail.
+	maxFirstAdditions = 32
 	// maxBatchInput limits the commands of a batch in bytes, and maxBatchUploads those with messages.
 	maxBatchInput   = 32 << 10
 	maxBatchUploads = 512 << 10
 	// maxBatchRanges limits the ranges of UIDs in one command, so that the backend gets them in one line.
 	maxBatchRanges = 256
-	// batchTime is how long a batch should wait for the backend. After a slower one, the next is smaller.
+	// batchTime is how long a batch should wait for the backend, at the speed of the previous one.
 	batchTime = 4 * time.Second
 	// batchFlushInterval is the time after which answers no longer wait for those of later commands.
 	batchFlushInterval = 50 * time.Millisecond
@@ -40,7 +47,7 @@ type batch interface {
 	// backend, write to the client, or change the connection's state.
 	add(d *wire.Decoder) bool
 	// send sends the first commands to the backend, and returns their number, which is at least 1.
-	send(to contract.Batcher) int
+	send(ctx context.Context, to contract.Batcher) int
 	// respond is command.run for the command with this index.
 	respond(i int) error
 	// tell writes the mailbox's changes that must not wait for the last command.
@@ -69,7 +76,27 @@ var batchKinds = []batchKind{
 type pipeline struct {
 	inBatch   bool // the current command was sent with others
 	continues bool // input had arrived before the last command was answered
-	limit     int  // of the commands in the next batch
+
+	lastKind string // of the last batch, unless the client has paused since
+	limit    int    // of the commands in the next batch of this kind
+}
+
+// limitFor returns the most commands that the next batch may have.
+func (p *pipeline) limitFor(name string) int {
+	switch {
+	case name == p.lastKind:
+		return p.limit
+	case addsMail(name):
+		return maxFirstAdditions
+	}
+	return maxBatchCommands
+}
+
+// record notes the speed of a batch.
+func (p *pipeline) record(name string, size int, took time.Duration) {
+	possible := time.Duration(size) * batchTime / max(took, time.Millisecond)
+	p.lastKind = name
+	p.limit = min(max(int(possible), 2), maxBatchCommands)
 }
 
 // runNext runs the next command, or a batch that begins with it. Its first bytes have arrived.
@@ -93,11 +120,14 @@ func (c *conn) collectBatch() batch {
 	if kind == nil || len(rest) == 0 && !c.bufferArrived(c.pipeline.continues) || !c.mayBatch(kind.name) {
 		return nil
 	}
+	if time.Since(c.lastWrite) > batchTime && !c.pipeline.continues {
+		c.pipeline.lastKind = ""
+	}
 	b := kind.newBatch(c)
 	input := &lookahead{conn: c, limit: kind.maxInput}
 	d := input.decoder()
 	size := 0
-	for ; size < c.pipeline.limit; size++ {
+	for ; size < c.pipeline.limitFor(kind.name); size++ {
 		cmd, err := d.Command()
 		if err != nil || cmd.Name != kind.name || !b.add(d) {
 			break
@@ -198,21 +228,40 @@ func (r *batchRunner) send(c *conn, name string) error {
 	if err := c.checkCredential(&spec); err != nil {
 		return err
 	}
+	ctx, cancel := c.ctx(), func() {}
 	if spec.writes {
 		if err := c.beginWrite(); err != nil {
 			return err
 		}
+		ctx, cancel = c.untilGoodbye()
 	}
+	defer cancel()
 	c.pipeline.inBatch = true
-	r.size = r.batch.send(c.account.mailboxes.batcher())
-
-	took := time.Since(c.began)
-	if took > batchTime {
-		c.pipeline.limit = max(int(time.Duration(r.size)*batchTime/took), 2)
-	} else if took < batchTime/2 {
-		c.pipeline.limit = min(2*c.pipeline.limit, maxBatchCommands)
+	r.size = r.batch.send(ctx, c.account.mailboxes.batcher())
+	c.pipeline.record(name, r.size, time.Since(c.began))
+	if ctx.Err() != nil && c.session != nil {
+		c.fallBehind(errNoAnswer) // the answers must not wait for the backend
 	}
 	return nil
+}
+
+// untilGoodbye returns a context that ends shortly before the connection is closed by force. That leaves time
+// to answer the writes that the backend has acknowledged.
+func (c *conn) untilGoodbye() (context.Context, context.CancelFunc) {
+	ctx, cancel := context.WithCancel(c.ctx())
+	var watch sync.WaitGroup
+	watch.Go(func() {
+		for range pause.Ticks(ctx, ending.CheckInterval) {
+			if c.leaving.Load() != nil {
+				time.AfterFunc(ending.GoodbyeTime/2, cancel)
+				return
+			}
+		}
+	})
+	return ctx, func() {
+		cancel()
+		watch.Wait()
+	}
 }
 
 // batchMessages are the messages that the commands of a batch concern.

@@ -1,6 +1,7 @@
 package imapserver
 
 import (
+	"context"
 	"slices"
 
 	"github.com/starling-mail/starling/imapserver/wire"
@@ -39,7 +40,7 @@ func (b *appendBatch) add(d *wire.Decoder) bool {
 	return true
 }
 
-func (b *appendBatch) send(to contract.Batcher) int {
+func (b *appendBatch) send(ctx context.Context, to contract.Batcher) int {
 	c := b.conn
 	if err := b.destinations.find(c); err != nil {
 		b.results = contract.Failure[mailstore.Appended](err)
@@ -49,9 +50,9 @@ func (b *appendBatch) send(to contract.Batcher) int {
 	for i, box := range b.destinations.boxes {
 		requests[i].To = box.ID
 	}
-	b.results = to.AppendAll(c.withSelected(c.ctx()), requests)
+	b.results = to.AppendAll(c.withSelected(ctx), requests)
 	for i, result := range slices.Backward(b.results) {
-		if result.Err == nil && c.session != nil && c.session.box == requests[i].To {
+		if ctx.Err() == nil && result.Err == nil && c.session != nil && c.session.box == requests[i].To {
 			c.reachAdded(result.Value.Change, result.Value.New()) // and so the earlier messages
 			break
 		}

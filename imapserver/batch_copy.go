@@ -1,6 +1,8 @@
 package imapserver
 
 import (
+	"context"
+
 	"github.com/starling-mail/starling/imapserver/wire"
 	"github.com/starling-mail/starling/internal/proxy/contract"
 	"github.com/starling-mail/starling/mailstore"
@@ -30,7 +32,7 @@ func (b *copyBatch) add(d *wire.Decoder) bool {
 	return ok
 }
 
-func (b *copyBatch) send(to contract.Batcher) int {
+func (b *copyBatch) send(ctx context.Context, to contract.Batcher) int {
 	c := b.conn
 	err := b.destinations.find(c)
 	requests := b.requests[:len(b.destinations.boxes)]
@@ -41,9 +43,9 @@ func (b *copyBatch) send(to contract.Batcher) int {
 	case err != nil:
 		b.results = contract.Failure[mailstore.Copied](err)
 	case b.mode == moving:
-		b.results = to.MoveAll(c.ctx(), c.session.box, requests)
+		b.results = to.MoveAll(ctx, c.session.box, requests)
 	default:
-		b.results = to.CopyAll(c.ctx(), c.session.box, requests)
+		b.results = to.CopyAll(ctx, c.session.box, requests)
 	}
 	return len(b.results)
 }

@@ -2,6 +2,7 @@ package imapserver
 
 import (
 	"cmp"
+	"context"
 	"slices"
 
 	"github.com/starling-mail/starling/imapserver/wire"
@@ -48,7 +49,7 @@ func (b *fetchBatch) add(d *wire.Decoder) bool {
 	return true
 }
 
-func (b *fetchBatch) send(to contract.Batcher) int {
+func (b *fetchBatch) send(ctx context.Context, to contract.Batcher) int {
 	c := b.conn
 	reader := b.fetchers[max(slices.IndexFunc(b.fetchers, (*fetcher).needsFlags), 0)]
 	b.rowsErr = reader.readRows(b.messages.uids)
@@ -63,7 +64,7 @@ func (b *fetchBatch) send(to contract.Batcher) int {
 			requests[i].UIDs = nil // the rows are enough
 		}
 	}
-	b.answers, b.done = to.FetchAll(c.ctx(), c.session.box, requests)
+	b.answers, b.done = to.FetchAll(ctx, c.session.box, requests)
 	return len(b.answers)
 }
 

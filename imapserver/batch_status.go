@@ -1,6 +1,8 @@
 package imapserver
 
 import (
+	"context"
+
 	"github.com/starling-mail/starling/imapserver/wire"
 	"github.com/starling-mail/starling/internal/proxy/contract"
 	"github.com/starling-mail/starling/mailbox"
@@ -39,16 +41,16 @@ func (b *statusBatch) add(d *wire.Decoder) bool {
 	return true
 }
 
-func (b *statusBatch) send(to contract.Batcher) int {
+func (b *statusBatch) send(ctx context.Context, to contract.Batcher) int {
 	if len(b.passed) > 0 {
-		b.answers = to.PassAll(b.conn.ctx(), b.passed)
+		b.answers = to.PassAll(ctx, b.passed)
 		return len(b.answers)
 	}
 	requests := make([]contract.LookupRequest, len(b.args))
 	for i, args := range b.args {
 		requests[i] = contract.LookupRequest{Name: mailbox.CanonicalName(args.Mailbox), WithSize: args.Items.Size}
 	}
-	b.infos = to.LookupAll(b.conn.ctx(), requests)
+	b.infos = to.LookupAll(ctx, requests)
 	return len(b.infos)
 }
 

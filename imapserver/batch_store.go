@@ -1,6 +1,7 @@
 package imapserver
 
 import (
+	"context"
 	"slices"
 
 	"github.com/emersion/go-imap/v2"
@@ -40,14 +41,14 @@ func (b *storeBatch) add(d *wire.Decoder) bool {
 	return ok
 }
 
-func (b *storeBatch) send(to contract.Batcher) int {
+func (b *storeBatch) send(ctx context.Context, to contract.Batcher) int {
 	c := b.conn
 	b.chunks = make([]storeChunk, len(b.storers))
 	requests := make([]contract.StoreRequest, len(b.storers))
 	for i, s := range b.storers {
 		b.chunks[i], requests[i] = s.prepare(s.which.UIDs)
 	}
-	b.results = to.StoreAll(c.ctx(), c.session.box, requests)
+	b.results = to.StoreAll(ctx, c.session.box, requests)
 	return len(b.results)
 }
 

@@ -25,6 +25,9 @@ func (c *conn) fetch() error {
 	}
 	items := &args.Items
 	c.noteItems(items)
+	if !c.byUID && isFetchmailHeader(items) {
+		c.progress.stop()
+	}
 	which, err := c.resolve(args.Set)
 	if err != nil {
 		return err

@@ -115,6 +115,12 @@ func (p *progressReporter) write(c *conn, responses []byte) (int, error) {
 	return n, err
 }
 
+// isFetchmailHeader reports whether a FETCH asks for a header as fetchmail does. Only there, fetchmail takes a
+// progress response for an error and hangs up. It waits five minutes without one.
+func isFetchmailHeader(items *wire.FetchItems) bool {
+	return len(items.Sections) == 1 && items.Sections[0].Kind == wire.SectionRFC822Header && !items.UID && !items.Flags
+}
+
 // A responseScanner finds out whether output ends within a response.
 type responseScanner struct {
 	inResponse bool

@@ -185,6 +185,9 @@ func (s *storer) respond(chunk storeChunk, done mailstore.Flagged, err error) er
 		return nil
 	}
 	s.missed = s.missed || gone
+	if done.Change != nil && s.mayHide() {
+		s.writeUndone(uidset.Subtract(stored, changed))
+	}
 	if done.Change == nil || s.mayHide() && !s.isOnlyEffect(done.Change, chunk.before, s.update) {
 		return nil
 	}
@@ -193,6 +196,22 @@ func (s *storer) respond(chunk storeChunk, done mailstore.Flagged, err error) er
 		s.suppressed = done.Change.ModSeq
 	}
 	return nil
+}
+
+// writeUndone writes the flags of unchanged messages that lack the effect of a silent update. Another client may
+// have undone it at once, and without mod-sequences that leaves no Change.
+func (s *storer) writeUndone(unchanged imap.UIDSet) {
+	view := s.session.view
+	for _, row := range view.CachedFlags(unchanged) {
+		if rules.Apply(row.Flags, s.update.Op, s.update.Flags) == row.Flags {
+			continue
+		}
+		row.Number = view.Numbers([]imap.UID{row.UID}, nil)[0]
+		if row.Number != 0 {
+			s.writeNewKeywords()
+			s.writeFlags(&row, s.sendsUID())
+		}
+	}
 }
 
 // result returns the result of a command whose chunks have all succeeded.

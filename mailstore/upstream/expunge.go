@@ -68,10 +68,10 @@ func (s *Store) Expunge(ctx context.Context, id mailbox.ID, uids imap.UIDSet) (*
 		return nil, err
 	}
 	switch {
-	case err == nil && b.Line == 0 && log != nil:
+	case err == nil && known == 0 && log != nil:
 		change := b.resyncFor(ctx, resyncRequest{inBacklog: log.isPending()})
 		s.tellOthers(b, expungedBy(change))
-		return change, nil
+		return cmp.Or(change, b.expunged(gone)), nil
 	case err != nil || b.Line == 0:
 	case known == 0:
 		s.resyncSoon(b, nil)

@@ -90,7 +90,7 @@ func (w *flagWriter) lastModSeq() (last mailbox.ModSeq) {
 }
 
 // findOtherEffects asks once for all effects that publishEffects has not found. The first request that needs
-// the resulting Change gets it.
+// the resulting Change gets it. With a mirror, later ones get a hint, since others may have undone them.
 func (s *Store) findOtherEffects(ctx context.Context, f *flagBatch) {
 	b := f.box
 	var waiting []*flagWriter
@@ -112,7 +112,7 @@ func (s *Store) findOtherEffects(ctx context.Context, f *flagBatch) {
 	}
 
 	var change *mailbox.Change
-	if !hasFailed && b.Line != 0 && f.distant {
+	if !hasFailed && b.Line != 0 && f.distant && !f.backlog.isPending() {
 		s.resyncSoon(b, written)
 		change = b.unknownChanges(nil)
 	} else {
@@ -121,8 +121,12 @@ func (s *Store) findOtherEffects(ctx context.Context, f *flagBatch) {
 	}
 	for _, w := range waiting {
 		w.change = change
-		if w.err == nil {
-			break
+		switch {
+		case w.err != nil:
+		case change == nil || w.native:
+			return
+		default:
+			change = b.hint(progress{change.Line, change.ModSeq})
 		}
 	}
 }

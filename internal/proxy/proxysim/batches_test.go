@@ -2,7 +2,9 @@ package proxysim
 
 import (
 	"fmt"
+	"maps"
 	"regexp"
+	"slices"
 	"strings"
 	"sync"
 	"sync/atomic"
@@ -102,6 +104,12 @@ func TestQuestionsShareRoundTrip(t *testing.T) {
 		}
 		r.expectRoundTrips(t, 1, r.newMessage("Work", smallSize))
 		r.expectRoundTrips(t, 1, "SELECT Lists")
+	})
+	atDistance(t, "beside new mail", func(t *testing.T, r *pipelineRun) {
+		r.backend.locked(func() {
+			r.backend.beforeCommand["UID STORE"] = func() { r.admin.run("UID COPY 7 Work") }
+		})
+		r.expectRoundTrips(t, 3, `UID STORE 3 +FLAGS (\Seen)`) // then the changes, then the mod-sequences
 	})
 	if testing.Short() {
 		return // thousands of messages are slow under the race detector
@@ -235,6 +243,52 @@ func TestStopInBatch(t *testing.T) {
 	}
 }
 
+// All commands together take longer than the grace period.
+func TestStopAtSlowBackend(t *testing.T) {
+	atDistance(t, "APPEND", func(t *testing.T, r *pipelineRun) {
+		before := len(r.uidsOf("Lists"))
+		delayUploads := func(_ *gate, line string) bool {
+			if strings.Contains(line, "APPEND") {
+				elapse(600 * time.Millisecond)
+			}
+			return false
+		}
+		r.backend.locked(func() { r.backend.intercept = delayUploads })
+		var stopping sync.WaitGroup
+		stopping.Go(func() {
+			elapse(time.Second)
+			r.cluster.leave(0)
+		})
+		answers := r.sender.pipeline(slices.Repeat(numbered(numberedUpload("Lists")), 6))
+		stopping.Wait()
+		elapse(2 * time.Minute)
+		if added := len(r.uidsOf("Lists")) - before; added == 0 || added != countAnswers(answers, " OK") {
+			t.Errorf("%d messages were added, and the client got %q", added, answers)
+		}
+	})
+}
+
+func TestReloadWhileBatchHangs(t *testing.T) {
+	const acknowledged = 7
+	commands := maps.Clone(addingCommands)
+	commands["Work"] = numberedUpload("Work")
+	commands["UID STORE"] = `UID STORE # +FLAGS (\Seen)`
+	for name, command := range commands {
+		atDistance(t, name, func(t *testing.T, r *pipelineRun) {
+			r.backend.during(name, acknowledged, func() bool {
+				r.cluster.nodes[0].store.SetServers(nil)
+				elapse(time.Minute)
+				return false
+			})
+			answers := r.sender.pipeline(numbered(command))
+			elapse(time.Minute)
+			if countAnswers(answers, " OK") != acknowledged {
+				t.Errorf("got %q, want %d times OK", answers, acknowledged)
+			}
+		})
+	}
+}
+
 // The backend sends more messages before the first reply than the node holds.
 func TestBatchOfLargeMessages(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
@@ -282,4 +336,37 @@ func TestNoCommandWaitsInSilence(t *testing.T) {
 			}
 		})
 	}
+}
+
+func TestFetchmailGetsNoProgressBeforeHeader(t *testing.T) {
+	atDistance(t, "FETCH", func(t *testing.T, r *pipelineRun) {
+		r.backend.during("UID FETCH", 0, func() bool {
+			elapse(25 * time.Second)
+			return false
+		})
+		from := r.sender.position()
+		r.sender.run("FETCH 2 RFC822.HEADER")
+		if first := r.sender.find(from, hasPrefix("*"))[0].text; !strings.HasPrefix(first, "* 2 FETCH") {
+			t.Errorf("got %q, want the header first", first)
+		}
+	})
+}
+
+func TestSilentStoreIsUndoneDuringBatch(t *testing.T) {
+	atDistance(t, "UID STORE", func(t *testing.T, r *pipelineRun) {
+		r.sender.run("UID FETCH 1:* FLAGS")
+		r.backend.during("UID STORE", 8, func() bool {
+			r.admin.run(`UID STORE 20:21 -FLAGS (\Seen)`)
+			return false
+		})
+		from := r.sender.position()
+		r.sender.pipeline(numbered(`UID STORE # +FLAGS.SILENT (\Seen)`))
+		r.sender.run("NOOP")
+		for _, number := range []int{20, 21} {
+			lines := r.sender.find(from, hasPrefix(fmt.Sprintf("* %d FETCH", number)))
+			if lines == nil || strings.Contains(lines[len(lines)-1].text, "Seen") {
+				t.Errorf("the client was not told that message %d is unread", number)
+			}
+		}
+	})
 }
