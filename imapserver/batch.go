@@ -37,6 +37,8 @@ const (
 	maxBatchRanges = 256
 	// batchTime is how long a batch should wait for the backend, at the speed of the previous one.
 	batchTime = 4 * time.Second
+	// endingBatchTime replaces it during a planned end, which has at least this time for the last write.
+	endingBatchTime = time.Second
 	// batchFlushInterval is the time after which answers no longer wait for those of later commands.
 	batchFlushInterval = 50 * time.Millisecond
 )
@@ -77,26 +79,25 @@ type pipeline struct {
 	inBatch   bool // the current command was sent with others
 	continues bool // input had arrived before the last command was answered
 
-	lastKind string // of the last batch, unless the client has paused since
-	limit    int    // of the commands in the next batch of this kind
+	lastKind    string        // of the last batch, unless the client has paused since
+	commandTime time.Duration // the average in that batch
 }
 
-// limitFor returns the most commands that the next batch may have.
-func (p *pipeline) limitFor(name string) int {
+// batchLimit returns the most commands that the next batch may have.
+func (c *conn) batchLimit(name string) int {
+	p := &c.pipeline
+	isEnding := c.work.Planned() && addsMail(name)
 	switch {
+	case name == p.lastKind && isEnding:
+		return min(int(endingBatchTime/p.commandTime), maxBatchCommands)
 	case name == p.lastKind:
-		return p.limit
+		return min(max(int(batchTime/p.commandTime), 2), maxBatchCommands)
+	case isEnding:
+		return 0
 	case addsMail(name):
 		return maxFirstAdditions
 	}
 	return maxBatchCommands
-}
-
-// record notes the speed of a batch.
-func (p *pipeline) record(name string, size int, took time.Duration) {
-	possible := time.Duration(size) * batchTime / max(took, time.Millisecond)
-	p.lastKind = name
-	p.limit = min(max(int(possible), 2), maxBatchCommands)
 }
 
 // runNext runs the next command, or a batch that begins with it. Its first bytes have arrived.
@@ -127,7 +128,7 @@ func (c *conn) collectBatch() batch {
 	input := &lookahead{conn: c, limit: kind.maxInput}
 	d := input.decoder()
 	size := 0
-	for ; size < c.pipeline.limitFor(kind.name); size++ {
+	for limit := c.batchLimit(kind.name); size < limit; size++ {
 		cmd, err := d.Command()
 		if err != nil || cmd.Name != kind.name || !b.add(d) {
 			break
@@ -157,7 +158,7 @@ func (c *conn) mayBatch(name string) bool {
 	switch {
 	case spec.in&c.state == 0, c.lacks(spec.needs), c.stream.WriteFailed():
 		return false
-	case c.work.Closing(), spec.writes && c.work.Planned(): // the deadline must find few writes in progress
+	case c.work.Closing():
 		return false
 	case spec.onSelected != 0 && c.session.behind:
 		return false
@@ -238,7 +239,8 @@ func (r *batchRunner) send(c *conn, name string) error {
 	defer cancel()
 	c.pipeline.inBatch = true
 	r.size = r.batch.send(ctx, c.account.mailboxes.batcher())
-	c.pipeline.record(name, r.size, time.Since(c.began))
+	c.pipeline.lastKind = name
+	c.pipeline.commandTime = max(time.Since(c.began)/time.Duration(r.size), time.Microsecond)
 	if ctx.Err() != nil && c.session != nil {
 		c.fallBehind(errNoAnswer) // the answers must not wait for the backend
 	}

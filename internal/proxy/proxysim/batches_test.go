@@ -268,6 +268,23 @@ func TestStopAtSlowBackend(t *testing.T) {
 	})
 }
 
+// One by one, the commands would take longer than the grace period.
+func TestStopDuringPipelinedMove(t *testing.T) {
+	atDistance(t, "UID COPY", func(t *testing.T, r *pipelineRun) {
+		var stopping sync.WaitGroup
+		r.backend.during("UID COPY", 3, func() bool {
+			stopping.Go(func() { r.cluster.leave(0) })
+			return false
+		})
+		deletions := slices.Repeat(numbered(`UID STORE # +FLAGS (\Deleted)`), 15)
+		r.sender.pipeline(slices.Concat(numbered("UID COPY # Lists"), deletions, []string{"EXPUNGE"}))
+		stopping.Wait()
+		if left := len(r.uidsOf("Work")); left != pipelineMessages-batchSize {
+			t.Errorf("%d of %d messages are left", left, pipelineMessages)
+		}
+	})
+}
+
 func TestReloadWhileBatchHangs(t *testing.T) {
 	const acknowledged = 7
 	commands := maps.Clone(addingCommands)
