@@ -53,7 +53,7 @@ func (s *Service) whole() mailstore.Store { return cmp.Or(s.Whole, s.Store) }
 func (s *Service) groupSources(op string) ([]mailstore.GroupSource, error) {
 	list := s.whole().GroupSources()
 	if len(list) == 0 && s.Running == nil { // a proxy has its groups only while it runs
-		return nil, &mailbox.Error{Kind: mailbox.Cannot, Op: op, Text: "no server is running here, and no store keeps its events"}
+		return nil, &mailbox.Error{Kind: mailbox.Cannot, Op: op, Text: "no server is running here: start it to see this proxy's events"}
 	}
 	if len(list) == 0 {
 		return nil, &mailbox.Error{Kind: mailbox.Cannot, Op: op, Text: "this kind of store has no durable groups"}

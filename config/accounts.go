@@ -17,7 +17,7 @@ type Quota struct {
 	// How many mailboxes an account may have, including INBOX and `mailboxes.default`, unless the
 	// account or its domain has its own limit.
 	DefaultMailboxes Count `toml:"default_mailboxes" default:"none" none:"yes" reload:"yes" decides:"yes"`
-	// The percentages of a limit at which users are warned.
+	// The percentages of a limit at which users are warned, from 1 to 100 and in ascending order.
 	Warnings []int `toml:"warnings" default:"80 95" reload:"yes"`
 	// A file with the template of a message that users receive with each warning. If it is empty,
 	// no message is delivered.
@@ -44,8 +44,8 @@ type Mailbox struct {
 	// The mailbox's special use according to RFC 6154, such as `'\Trash'`.
 	Use string `toml:"use"`
 	// How long messages stay in this mailbox before they are deleted, such as `"30d"`. This also
-	// applies to existing accounts. With `"0s"`, they stay forever. See
-	// docs/guides/mail-commands.md.
+	// applies to existing accounts. With `"0s"`, they stay forever. Values from `"1m"` to `"59m"`
+	// delete nothing, because they could mean months. See docs/guides/mail-commands.md.
 	Expunge time.Duration `toml:"expunge" min:"0s" max:"3650d" deletes:"yes" decides:"yes"`
 }
 

@@ -54,7 +54,8 @@ type Auth struct {
 	Throttle bool `toml:"throttle" default:"true"`
 	// The delay after the first wrong password. It doubles with each different wrong password.
 	ThrottleBase time.Duration `toml:"throttle_base" default:"500ms" min:"1ms" max:"1m"`
-	// The longest delay of a login. An attempt whose turn has not come by then is refused.
+	// The longest delay of a login. An attempt whose turn has not come by then is refused. It
+	// cannot be less than `throttle_base`.
 	ThrottleMax time.Duration `toml:"throttle_max" default:"15s" min:"1ms" max:"10m"`
 	// How long a wrong password counts towards the delay.
 	ThrottleWindow time.Duration `toml:"throttle_window" default:"15m" min:"1s" max:"7d"`
@@ -87,8 +88,8 @@ type OAuth struct {
 	// A token must have one of these audiences in its `aud` claim. An empty list accepts any
 	// audience, but then `clients` must be set.
 	Audience []string `toml:"audience" empty:"all"`
-	// A token must have been issued to one of these clients, according to its `azp` or `client_id`
-	// claim. An empty list accepts any client, but then `audience` must be set.
+	// A token must have been issued to one of these clients, according to its `"azp"` or
+	// `"client_id"` claim. An empty list accepts any client, but then `audience` must be set.
 	Clients []string `toml:"clients" empty:"all"`
 	// A token must have all of these scopes.
 	Scopes []string `toml:"scopes"`

@@ -79,7 +79,8 @@ type Config struct {
 	// Each of these tables sends events to an HTTP receiver. See docs/guides/events.md.
 	Webhooks []Webhook `toml:"webhook"`
 	// Each of these tables lists accounts on backends whose new mail is reported even while no
-	// client is connected. See docs/guides/watch.md.
+	// client is connected. Watches need a store, so `store.kind` cannot be `none`. See
+	// docs/guides/watch.md.
 	Watches []Watch `toml:"watch" reload:"yes"`
 	// Starling can announce new mail on phones through ntfy, Gotify and Apple Mail. See
 	// docs/guides/push-notifications.md.

@@ -35,7 +35,7 @@ type Events struct {
 	Attempts int `toml:"attempts" default:"8" min:"1" max:"1000"`
 	// The delay after the first failed attempt. It doubles with each further one.
 	RetryBase time.Duration `toml:"retry_base" default:"1s" min:"10ms" max:"1h"`
-	// The longest delay between two attempts.
+	// The longest delay between two attempts. It cannot be less than `retry_base`.
 	RetryMax time.Duration `toml:"retry_max" default:"1m" min:"10ms" max:"1d"`
 	// How often each watched account is polled, to find mail for which no hint has arrived. At most
 	// 100 accounts are polled per second.

@@ -45,7 +45,7 @@ type ACME struct {
 	// An optional address at which the CA can contact you.
 	Email string `toml:"email"`
 	// The CA's directory URL. For Let's Encrypt, it is
-	// `"https://acme-v02.api.letsencrypt.org/directory"`.
+	// `"https://acme-v02.api.letsencrypt.org/directory"`. It is required if you set `domains`.
 	Directory string `toml:"directory"`
 	// Whether you accept the CA's terms of service, which you must do to use ACME.
 	AcceptTerms bool `toml:"accept_terms"`
@@ -107,11 +107,13 @@ type Autoconfig struct {
 	// The name of your mail service, which clients display. If it is empty, they show the host in
 	// `imap`.
 	Name string `toml:"name"`
-	// The IMAP server that clients should use, such as `"mail.example.org:993"`.
+	// The IMAP server that clients should use, such as `"mail.example.org:993"`. It is required if
+	// you set `listen`.
 	IMAP string `toml:"imap"`
 	// How clients should encrypt IMAP: `implicit` as on port 993, or `starttls` as on port 143.
 	IMAPTLS string `toml:"imap_tls" default:"implicit" oneof:"implicit starttls"`
-	// The server through which clients should send mail, such as `"mail.example.org:465"`.
+	// The server through which clients should send mail, such as `"mail.example.org:465"`. It is
+	// required if you set `listen`.
 	Submission string `toml:"submission"`
 	// How clients should encrypt submission: `implicit` as on port 465, or `starttls` as on port
 	// 587.
@@ -135,7 +137,7 @@ type Console struct {
 	// The administrator's login name on a node with `store.kind = "none"`, which has no users of
 	// its own. No backend verifies this login, so it also works while all of them are down.
 	AdminUser string `toml:"admin_user"`
-	// The password of `admin_user`.
+	// The password of `admin_user`, with at least `min_password` characters.
 	AdminPassword string `toml:"admin_password" secret:"yes"`
 	// The addresses from which administrators may see and change other users. From anywhere else,
 	// they can only manage their own account.

@@ -39,8 +39,8 @@ type IMAP struct {
 	// The maximum number of connections from one IP address to this node, counting IMAP, POP3,
 	// ManageSieve and submission together.
 	MaxPerAddress int `toml:"max_per_address" default:"1000" min:"1" max:"10000000" reload:"yes" decides:"yes"`
-	// The largest message that a client may upload to the built-in store. For backends, see
-	// `proxy.append_limit`.
+	// The largest message that a client may upload to the built-in store. If you set it, it also
+	// applies to backends, unless you set `proxy.append_limit` too.
 	AppendLimit Size `toml:"append_limit" default:"64MiB" min:"64KiB" max:"4GiB" reload:"yes" decides:"yes"`
 	// How many messages a client may upload with one command. Other clients wait while they are
 	// stored, for about 0.1 ms per message.

@@ -25,7 +25,7 @@ all errors in a file. The page is generated from the package "config" by "make r
 - "systemctl reload imapd" or SIGHUP reloads the file. The log then names any changed keys that need
   a restart.
 - Durations are strings such as "20ms", "30s", "1h30m" or "7d", and sizes such as "512", "64KiB" or
-  "10GiB". A limit of "none" means that there is no limit.
+  "10GiB". Keys whose default is "none" have no limit unless you set one.
 - Any value can be read from elsewhere: "env:NAME" is the value of an environment variable, and
   "file:PATH" is the content of a file, without its final newline. For a list, separate the elements
   there by commas, semicolons, spaces or newlines, or write it as in TOML. A word that begins with

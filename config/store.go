@@ -17,7 +17,7 @@ const (
 type Store struct {
 	// Where the node keeps mail. `sqlite` is the embedded store for a single node, and `postgres`
 	// is a database that several nodes can share. Choose `none` for a proxy whose users are all on
-	// backends.
+	// backends, unless it needs watches, push notifications or the OAuth bridge.
 	Kind string `toml:"kind" default:"sqlite" oneof:"sqlite postgres none"`
 	// Messages up to this size are stored in the database, and larger ones in separate files.
 	Inline Size `toml:"inline" default:"64KiB" min:"1KiB" max:"1MiB"`
@@ -44,12 +44,14 @@ type Store struct {
 	// up without listing the mailbox.
 	ExpungeRetention time.Duration `toml:"expunge_retention" default:"90d" min:"1h" max:"3650d"`
 	// How long `imapd user restore` can bring back a removed user with all their mail. With `"0s"`,
-	// the mail is deleted immediately.
+	// the mail is deleted immediately. Values from `"1m"` to `"59m"` delete nothing, because they
+	// could mean months.
 	RemovedRetention time.Duration `toml:"removed_retention" default:"7d" min:"0s" max:"3650d" decides:"yes" deletes:"yes"`
 	// How long `imapd mail restore` can bring back deleted messages and mailboxes; `"0s"` turns
 	// this off. They take disk space meanwhile, but do not count towards the quota. Each user can
 	// have as much deleted mail as their quota, or 1 GiB if that is more. When the disk is full,
-	// the embedded store erases the oldest.
+	// the embedded store erases the oldest. Values from `"1m"` to `"59m"` delete nothing, because
+	// they could mean months.
 	DeletedRetention time.Duration `toml:"deleted_retention" default:"14d" min:"0s" max:"3650d" decides:"yes" deletes:"yes"`
 	// The maximum number of mailboxes in one account.
 	MaxMailboxes int `toml:"max_mailboxes" default:"10000" min:"1" max:"10000000"`

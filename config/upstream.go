@@ -146,7 +146,8 @@ type Upstream struct {
 	// How long Starling waits before it retries a server that is down. The delay doubles with each
 	// attempt, but stays at this value while clients are trying to log in.
 	BackoffMin time.Duration `toml:"backoff_min" default:"250ms" min:"10ms" max:"10m"`
-	// The longest delay between attempts to reach a server that is down.
+	// The longest delay between attempts to reach a server that is down. It cannot be less than
+	// `backoff_min`.
 	BackoffMax time.Duration `toml:"backoff_max" default:"8s" min:"10ms" max:"1h"`
 	// How long Starling waits for a TCP connection to the backend.
 	DialTimeout time.Duration `toml:"dial_timeout" default:"10s" min:"100ms" max:"10m"`
@@ -302,7 +303,7 @@ type Proxy struct {
 	// IDLE, including those that NOTIFY watches, in case the backend leaves out a change.
 	PollMin time.Duration `toml:"poll_min" default:"2s" min:"100ms" max:"1h" reload:"yes"`
 	// The longest time between polls. The interval grows to this value while a mailbox does not
-	// change.
+	// change. It cannot be less than `poll_min`.
 	PollMax time.Duration `toml:"poll_max" default:"30s" min:"100ms" max:"1d" reload:"yes"`
 	// How often Starling restarts IDLE on a backend, since servers may end it after 30 minutes.
 	IdleRenew time.Duration `toml:"idle_renew" default:"28m" min:"1s" max:"29m" reload:"yes"` // RFC 2177
