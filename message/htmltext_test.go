@@ -143,7 +143,7 @@ func TestMatchHTMLNaive(t *testing.T) {
 // TestHTMLMemory: long tokens and many values do not stay in memory, and the text after them is
 // still found.
 func TestHTMLMemory(t *testing.T) {
-	const size = 16 << 20
+	const size = 6 * maxHTMLValues
 	for _, tt := range []struct{ name, start, repeat, end string }{
 		{"text", "", "text", ""},
 		{"open tags", "", "<", " "},

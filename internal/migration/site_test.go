@@ -39,6 +39,7 @@ auth.argon2_time = 1
 auth.admin_login = true
 auth.throttle = false
 store.reserve = "1MiB" # also keeps the log small, which each start fills with zeros
+store.readers = 2 # each one parses the schema
 mailboxes.default = []
 tls.certificates = []
 imap.plaintext_auth = "always"

@@ -129,6 +129,7 @@ func (s *BackupStore) openCopy(ctx context.Context, e backupEntry) error {
 	const forever = math.MaxInt64 // deleted mail and removed users of any age can be restored
 	s.Store, err = Open(ctx, Options{
 		Dir: s.temp, Files: files, Reserve: -1, NoMaintenance: true, RemovedRetention: forever, DeletedRetention: forever,
+		CheckpointSize: 256 << 10, // hardly anything is written
 	})
 	return err
 }

@@ -1,6 +1,7 @@
 package sqlite
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"sync"
@@ -45,7 +46,8 @@ type checkpointer struct {
 
 // newCheckpointer must be called before the first connection to the database opens.
 func newCheckpointer(s *Store) (*checkpointer, error) {
-	p := &checkpointer{zlog: s.o.Log, reserve: s.reserve, wake: make(chan struct{}, 1), step: checkpointSize}
+	p := &checkpointer{zlog: s.o.Log, reserve: s.reserve, wake: make(chan struct{}, 1)}
+	p.step = cmp.Or(s.o.CheckpointSize, checkpointSize)
 	// On a full disk, the database file must still have room for all pages of the log: of two steps
 	// and a large transaction.
 	if s.reserve.size > 0 {

@@ -37,6 +37,10 @@ type Options struct {
 	ReaderCache int            // KiB of page cache of each; default 4,096
 	WriterCache int            // KiB of page cache of the writer; default 16,384
 
+	// CheckpointSize is the size of the log at which a checkpoint begins, in bytes; default 16 MiB. Open
+	// allocates a little more for the log.
+	CheckpointSize int64
+
 	// DefaultMailboxes are those of a new account. A mailbox that is created with such a name later
 	// also gets the special use, unless another mailbox has it.
 	DefaultMailboxes []mailstore.NewMailbox

@@ -85,7 +85,9 @@ func (p *Place) Dialer(d *conn.Dialer) *conn.Dialer {
 func (p *Place) endpoint() endpoint { return endpoint{p.Address, p.Security, p.AnyCertificate} }
 
 // hostName matches the names of hosts.
-var hostName = regexp.MustCompile(`^[A-Za-z0-9_]([A-Za-z0-9_.-]{0,252})$`)
+var hostName = regexp.MustCompile(`^[A-Za-z0-9_][A-Za-z0-9_.-]*$`)
+
+const maxHostName = 253
 
 // check returns an error if no server can have this address.
 func (p *Place) check() error {
@@ -100,7 +102,7 @@ func (p *Place) check() error {
 		if ip.IsUnspecified() || ip.IsMulticast() {
 			return fmt.Errorf("%q is the address of no server", p.Address)
 		}
-	} else if !hostName.MatchString(host) {
+	} else if len(host) > maxHostName || !hostName.MatchString(host) {
 		return fmt.Errorf("the address %q has neither a host name nor an IP address", p.Address)
 	}
 	return nil

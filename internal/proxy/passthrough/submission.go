@@ -149,7 +149,10 @@ func (submission) hello(s *server, name string) ([]string, error) {
 }
 
 // heloName matches the names of clients that are passed on: domains and address literals.
-var heloName = regexp.MustCompile(`^[\w.:\[\]-]{1,255}$`)
+var heloName = regexp.MustCompile(`^[\w.:\[\]-]+$`)
+
+// maxHeloName is the limit of RFC 5321 §4.5.3.1.2.
+const maxHeloName = 255
 
 // maxAuthLine is the longest command that each server takes (RFC 4954 §4), without its end.
 const maxAuthLine = 510
@@ -224,7 +227,7 @@ func (p submission) describeClient(s *server, c *client, user string) (response,
 	s.described = true
 	// Postfix and Dovecot begin the dialogue again, and now take it for the client's.
 	name := s.hostname
-	if heloName.MatchString(c.helo) {
+	if len(c.helo) <= maxHeloName && heloName.MatchString(c.helo) {
 		name = c.helo
 	}
 	s.features, err = p.hello(s, name)

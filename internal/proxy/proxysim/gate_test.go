@@ -98,6 +98,9 @@ var delayedReply = regexp.MustCompile(`(?m)^s\d+ OK (\[HIGHESTMODSEQ \d+\] )?(UI
 
 // delayReplies returns text without such replies. They follow when the server has nothing to do. mu is held.
 func (g *gate) delayReplies(text string) string {
+	if !strings.Contains(text, " OK ") { // much faster for large messages
+		return text
+	}
 	replies := strings.Join(delayedReply.FindAllString(text, -1), "")
 	if replies != "" && g.replies == "" {
 		time.AfterFunc(time.Microsecond, func() {

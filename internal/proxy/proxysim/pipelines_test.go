@@ -63,7 +63,8 @@ func (c *client) pipeline(commands []string) (answers []string) {
 		from += len(lines)
 		var gist []string
 		for _, l := range lines {
-			gist = append(gist, ownResponse.FindAllString(l.text, -1)...)
+			text := strings.TrimLeft(l.text, "x") // the filling of large messages
+			gist = append(gist, ownResponse.FindAllString(text, -1)...)
 		}
 		answers = append(answers, cmp.Or(strings.Join(gist, "; "), noAnswer))
 	}

@@ -15,7 +15,7 @@ import (
 func TestNamedTests(t *testing.T) {
 	inRoot(t)
 	declared := make(map[string]bool)
-	function := regexp.MustCompile(`(?m)^func (Test\w+)\(`)
+	function := regexp.MustCompile(`\nfunc (Test\w+)\(`)
 	err := filepath.WalkDir(".", func(path string, _ fs.DirEntry, err error) error {
 		if err != nil || !strings.HasSuffix(path, "_test.go") {
 			return err
@@ -57,7 +57,7 @@ func TestNamedFunctions(t *testing.T) {
 	_, section, _ := strings.Cut(string(text), "\n## The path of a mail\n")
 	section, _, _ = strings.Cut(section, "\n## ")
 	methods := make(map[string]bool) // "conn.next" and "imapserver conn.next"
-	method := regexp.MustCompile(`(?m)^func \(\w+ \*?(\w+)\) (\w+)\(`)
+	method := regexp.MustCompile(`\nfunc \(\w+ \*?(\w+)\) (\w+)\(`)
 	err = filepath.WalkDir(".", func(path string, _ fs.DirEntry, err error) error {
 		if err != nil || !strings.HasSuffix(path, ".go") || strings.HasSuffix(path, "_test.go") {
 			return err
@@ -93,6 +93,7 @@ func TestNamedFunctions(t *testing.T) {
 func TestLinks(t *testing.T) {
 	inRoot(t)
 	pages := make(map[string]string)
+	headings := make(map[string][]string)
 	for _, pattern := range []string{"*.md", "docs/*.md", "docs/*/*.md"} {
 		files, err := filepath.Glob(pattern)
 		if err != nil {
@@ -104,6 +105,7 @@ func TestLinks(t *testing.T) {
 				t.Fatal(err)
 			}
 			pages[file] = string(text)
+			headings[file] = anchors(string(text))
 		}
 	}
 	code := regexp.MustCompile("(?s)```.*?```|`[^`]*`")
@@ -129,7 +131,7 @@ func TestLinks(t *testing.T) {
 			}
 			if _, err := os.Stat(target); err != nil {
 				t.Errorf("%s: %v", page, err)
-			} else if heading != "" && !slices.Contains(anchors(pages[target]), heading) {
+			} else if heading != "" && !slices.Contains(headings[target], heading) {
 				t.Errorf("%s: %s has no heading #%s", page, target, heading)
 			}
 		}
@@ -143,7 +145,7 @@ func TestLinks(t *testing.T) {
 // exists, with the heading if one is named.
 func TestLinksInCode(t *testing.T) {
 	inRoot(t)
-	reference := regexp.MustCompile(`\b(docs/[a-z0-9/-]+\.md)(?:#([a-z0-9-]+))?`)
+	reference := regexp.MustCompile(`(docs/[a-z0-9/-]+\.md)(?:#([a-z0-9-]+))?`)
 	references := 0
 	err := filepath.WalkDir(".", func(path string, entry fs.DirEntry, err error) error {
 		if err != nil {
@@ -184,7 +186,7 @@ var notSources = []string{".cache", ".git", "bin", "data", "dist", "node_modules
 
 // anchors returns the names by which links refer to the headings of a page, as GitHub forms them.
 func anchors(page string) (names []string) {
-	for _, m := range regexp.MustCompile(`(?m)^#+ (.*)$`).FindAllStringSubmatch(page, -1) {
+	for _, m := range regexp.MustCompile(`\n#+ (.*)`).FindAllStringSubmatch("\n"+page, -1) {
 		names = append(names, strings.Map(func(r rune) rune {
 			switch {
 			case r == ' ':
