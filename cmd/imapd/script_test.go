@@ -25,7 +25,6 @@ func TestMain(m *testing.M) {
 // testConfig is a configuration that listens only on Unix sockets and hashes passwords cheaply.
 // With the default reserve, each start would fill more than 40 MiB with zeros.
 const testConfig = `store.reserve = "3MiB"
-store.readers = 2
 [server]
 data_dir = "data"
 log_format = "json"
