@@ -150,7 +150,8 @@ func (batch *uploadBatch) send(ctx context.Context, c *conn.Conn) {
 		commands = append(commands, u.command)
 	}
 	exists := c.Exists()
-	if isFollowed && c.RoundTrip() > near {
+	// Cyrus reports no mod-sequence with new messages, so the watcher must select the mailbox anyway.
+	if isFollowed && c.RoundTrip() > near && !c.IsCyrus() {
 		selected.appendAndFetch(ctx, c, commands)
 	} else {
 		_ = c.Do(ctx, commands...) // each has its own result
