@@ -109,7 +109,8 @@ func TestQuestionsShareRoundTrip(t *testing.T) {
 		r.backend.locked(func() {
 			r.backend.beforeCommand["UID STORE"] = func() { r.admin.run("UID COPY 7 Work") }
 		})
-		r.expectRoundTrips(t, 3, `UID STORE 3 +FLAGS (\Seen)`) // then the changes, then the mod-sequences
+		// Then the changes are read, twice if the watcher has begun by itself, and then their mod-sequences.
+		r.expectRoundTrips(t, 4, `UID STORE 3 +FLAGS (\Seen)`)
 	})
 	if testing.Short() {
 		return // thousands of messages are slow under the race detector
