@@ -3,10 +3,10 @@ package search
 import (
 	"context"
 	"encoding/binary"
-	"fmt"
 	"hash/crc32"
 	"math/rand/v2"
 	"slices"
+	"strconv"
 	"sync"
 	"testing"
 	"testing/synctest"
@@ -228,7 +228,8 @@ func longMails(n int) []string {
 	for i := range mails {
 		b := []byte("Subject: long\r\n\r\n")
 		for range 30_000 {
-			b = fmt.Appendf(b, "%x ", r.Uint64())
+			b = strconv.AppendUint(b, r.Uint64(), 16)
+			b = append(b, ' ')
 		}
 		mails[i] = string(b)
 	}

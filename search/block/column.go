@@ -11,12 +11,13 @@ type column struct {
 	set  int // number of bits that are set
 }
 
+// add sets a bit. It has no branch, because the processor cannot predict whether the bit is new.
 func (c *column) add(row uint16) {
-	word, bit := &c.bits[row/64], uint64(1)<<(row%64)
-	if *word&bit == 0 {
-		*word |= bit
-		c.set++
-	}
+	word := &c.bits[row/64]
+	position := row % 64
+	before := *word >> position & 1
+	*word |= 1 << position
+	c.set += int(1 - before)
 }
 
 // addAll adds the bits of another column.
