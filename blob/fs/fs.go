@@ -5,7 +5,6 @@ package fs
 import (
 	"cmp"
 	"context"
-	"encoding/hex"
 	"errors"
 	"fmt"
 	"io"
@@ -206,8 +205,12 @@ func (s *Store) Delete(_ context.Context, id blob.ID) error {
 func (s *Store) List(ctx context.Context) iter.Seq2[blob.Info, error] {
 	const op = "list blobs"
 	return func(yield func(blob.Info, error) bool) {
-		for i := range 256 {
-			dir := hex.EncodeToString([]byte{byte(i)})
+		dirs, err := s.listShards()
+		if err != nil {
+			yield(blob.Info{}, failure(op, err))
+			return
+		}
+		for _, dir := range dirs {
 			entries, err := s.files.ReadDir(dir)
 			if errors.Is(err, fs.ErrNotExist) {
 				continue
@@ -238,6 +241,21 @@ func (s *Store) List(ctx context.Context) iter.Seq2[blob.Info, error] {
 			}
 		}
 	}
+}
+
+// listShards returns the names of the existing folders for blobs.
+func (s *Store) listShards() ([]string, error) {
+	entries, err := s.files.ReadDir(".")
+	if err != nil && !errors.Is(err, fs.ErrNotExist) {
+		return nil, err
+	}
+	var names []string
+	for _, e := range entries {
+		if len(e.Name()) == 2 && strings.Trim(e.Name(), "0123456789abcdef") == "" {
+			names = append(names, e.Name())
+		}
+	}
+	return names, nil
 }
 
 // failure wraps an error of the file system in a *mailbox.Error of the matching Kind.
