@@ -59,8 +59,8 @@ func countAnswers(answers []string, text string) (n int) {
 	return n
 }
 
-// expectRoundTrips runs commands after a pause. The round trip that ends IDLE does not count.
-func (r *pipelineRun) expectRoundTrips(t *testing.T, most int, commands ...string) {
+// countRoundTrips runs commands after a pause. The round trip that ends IDLE does not count.
+func (r *pipelineRun) countRoundTrips(t *testing.T, commands ...string) int {
 	t.Helper()
 	elapse(2 * time.Second)
 	r.backend.takeCommands()
@@ -69,7 +69,12 @@ func (r *pipelineRun) expectRoundTrips(t *testing.T, most int, commands ...strin
 	if countAnswers(answers, " OK") != len(commands) {
 		t.Errorf("%.40s: got %.80q", commands[0], answers)
 	}
-	if n := int(time.Since(began)/distantRoundTrip) - 1; n > most {
+	return int(time.Since(began)/distantRoundTrip) - 1
+}
+
+func (r *pipelineRun) expectRoundTrips(t *testing.T, most int, commands ...string) {
+	t.Helper()
+	if n := r.countRoundTrips(t, commands...); n > most {
 		t.Errorf("%.40s: %d round trips, want %d; the backend got %.60q", commands[0], n, most, r.backend.takeCommands())
 	}
 }
@@ -105,12 +110,19 @@ func TestQuestionsShareRoundTrip(t *testing.T) {
 		r.expectRoundTrips(t, 1, r.newMessage("Work", smallSize))
 		r.expectRoundTrips(t, 1, "SELECT Lists")
 	})
+	// After the STORE, the changes are read, and then their mod-sequences. The watcher reacts to the new
+	// mail too, and can get the connection in between. So the fastest attempt counts.
 	atDistance(t, "beside new mail", func(t *testing.T, r *pipelineRun) {
-		r.backend.locked(func() {
-			r.backend.beforeCommand["UID STORE"] = func() { r.admin.run("UID COPY 7 Work") }
-		})
-		// Then the changes are read, twice if the watcher has begun by itself, and then their mod-sequences.
-		r.expectRoundTrips(t, 4, `UID STORE 3 +FLAGS (\Seen)`)
+		var counts []int
+		for _, command := range numbered(`UID STORE # +FLAGS (\Seen)`) {
+			r.backend.locked(func() {
+				r.backend.beforeCommand["UID STORE"] = func() { r.admin.run("UID COPY 7 Work") }
+			})
+			counts = append(counts, r.countRoundTrips(t, command))
+		}
+		if slices.Min(counts) > 3 {
+			t.Errorf("%d round trips, want 3", counts)
+		}
 	})
 	if testing.Short() {
 		return // thousands of messages are slow under the race detector
