@@ -10,12 +10,13 @@ import (
 	"github.com/starling-mail/starling/auth"
 	"github.com/starling-mail/starling/internal/diagnosis/status"
 	"github.com/starling-mail/starling/internal/sievescripts"
+	"github.com/starling-mail/starling/internal/testsupport/emptystore"
 	"github.com/starling-mail/starling/mailstore/sqlite"
 )
 
 // addBob logs in as the administrator of a new site, and adds a user.
 func addBob(t *testing.T, change func(*Options)) *browser {
-	store, err := sqlite.Open(t.Context(), sqlite.Options{Dir: t.TempDir(), Reserve: 3 << 20, RemovedRetention: time.Hour})
+	store, err := emptystore.Open(t, sqlite.Options{RemovedRetention: time.Hour})
 	if err != nil {
 		t.Fatal(err)
 	}

@@ -30,9 +30,6 @@ import (
 	"github.com/starling-mail/starling/tracker"
 )
 
-// smallReserve makes a store cheap to open: by default it fills more than 40 MiB with zeros.
-const smallReserve = 3 << 20
-
 // testTimeout is how long a test waits for an expected event. It is long, because the machine may be
 // busy.
 const testTimeout = time.Minute
@@ -62,7 +59,7 @@ func newHostOver(t testing.TB, settings imapserver.Settings, wrap func(mailstore
 	t.Helper()
 	h := &host{t: t, log: &testLog{}}
 	bus := eventbus.New(eventbus.Options{Log: zerolog.Nop()})
-	store, err := sqlite.Open(t.Context(), sqlite.Options{Dir: emptystore.Dir(t), Publish: bus.Publish, Log: zerolog.Nop(), Reserve: smallReserve})
+	store, err := emptystore.Open(t, sqlite.Options{Publish: bus.Publish, Log: zerolog.Nop()})
 	if err != nil {
 		t.Fatal(err)
 	}

@@ -30,6 +30,7 @@ import (
 	"github.com/starling-mail/starling/internal/newmail/push"
 	"github.com/starling-mail/starling/internal/oauth/grant"
 	"github.com/starling-mail/starling/internal/proxy/passthrough"
+	"github.com/starling-mail/starling/internal/testsupport/emptystore"
 	"github.com/starling-mail/starling/internal/testsupport/rawclient"
 	"github.com/starling-mail/starling/latency"
 	"github.com/starling-mail/starling/lmtp"
@@ -66,7 +67,7 @@ func newTestNode(t *testing.T) *testNode {
 	t.Helper()
 	ctx, log := t.Context(), zerolog.Nop()
 	bus := eventbus.New(eventbus.Options{Log: log})
-	store, err := sqlite.Open(ctx, sqlite.Options{Dir: t.TempDir(), Publish: bus.Publish, Log: log})
+	store, err := emptystore.Open(t, sqlite.Options{Publish: bus.Publish, Log: log})
 	must(t, err)
 	names, err := auth.NewNormalizer(auth.NameOptions{})
 	must(t, err)

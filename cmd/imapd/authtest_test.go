@@ -2,9 +2,7 @@ package main
 
 import (
 	"encoding/json"
-	"errors"
 	"fmt"
-	"os/exec"
 	"strings"
 	"testing"
 )
@@ -19,16 +17,8 @@ func TestAuthTestInLockout(t *testing.T) {
 	start(t, "serve", "-c", file).await("serving")
 	addAda(t, file)
 	test := func(args ...string) (string, int) {
-		t.Helper()
-		c := exec.Command("imapd", append([]string{"auth", "test", "ada", "--password-stdin", "-c", file}, args...)...)
-		c.Stdin = strings.NewReader("secret\n")
-		out, err := c.CombinedOutput()
-		if exit, ok := errors.AsType[*exec.ExitError](err); ok {
-			return string(out), exit.ExitCode()
-		} else if err != nil {
-			t.Fatal(err)
-		}
-		return string(out), 0
+		code, out := tryImapd("secret\n", append([]string{"auth", "test", "ada", "--password-stdin", "-c", file}, args...)...)
+		return out, code
 	}
 	if out, code := test(); code != 0 || !strings.Contains(out, "the password is right") || strings.Contains(out, "locked out") {
 		t.Errorf("before: exit code %d, %s", code, out)

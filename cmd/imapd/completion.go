@@ -33,6 +33,11 @@ var newNames = []string{
 	"imapd user app-password revoke",
 }
 
+// isCompletionRequest reports whether an argument is the hidden command that completion scripts call.
+func isCompletionRequest(arg string) bool {
+	return arg == cobra.ShellCompRequestCmd || arg == cobra.ShellCompNoDescRequestCmd
+}
+
 // completeValues lets the shell complete the arguments and flags of cmd and its subcommands. The
 // words of the usage, such as USER and MAILBOX, tell which values an argument can have.
 func (a *app) completeValues(cmd *cobra.Command) {

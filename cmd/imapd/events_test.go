@@ -111,9 +111,8 @@ kinds = ["account.credentials"]
 	}
 	code := func(want int, args ...string) {
 		t.Helper()
-		cmd := exec.Command("imapd", append([]string{"events", "-c", file}, args...)...)
-		if out, _ := cmd.CombinedOutput(); cmd.ProcessState.ExitCode() != want {
-			t.Errorf("%q: exit code %d, want %d\n%s", args, cmd.ProcessState.ExitCode(), want, out)
+		if got, out := tryImapd("", append([]string{"events", "-c", file}, args...)...); got != want {
+			t.Errorf("%q: exit code %d, want %d\n%s", args, got, want, out)
 		}
 	}
 

@@ -37,6 +37,9 @@ func main() {
 func run(args []string, stdin io.Reader, stdout, stderr io.Writer) int {
 	a := &app{stdin: stdin, stdout: stdout, stderr: stderr}
 	root := a.root()
+	if slices.ContainsFunc(args, isCompletionRequest) { // this is slow, and cobra never frees its memory
+		a.completeValues(root)
+	}
 	root.SetArgs(args)
 	root.SetIn(stdin)
 	root.SetOut(stdout)
@@ -186,7 +189,6 @@ has the exit codes of sysexits.h; the help of probe and check-upstream lists the
 	root.SetHelpCommandGroupID("about")
 	root.SetCompletionCommandGroupID("about")
 	a.noteBegin(root)
-	a.completeValues(root)
 	root.Version = versionText()
 	root.SetVersionTemplate("{{.Version}}\n")
 	return root

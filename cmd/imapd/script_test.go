@@ -9,13 +9,13 @@ import (
 	"os"
 	"os/exec"
 	"path/filepath"
-	"strconv"
 	"testing"
 	"time"
 
 	"github.com/rogpeppe/go-internal/testscript"
 
 	"github.com/starling-mail/starling/e2e/testhost"
+	"github.com/starling-mail/starling/internal/testsupport/emptystore"
 )
 
 func TestMain(m *testing.M) {
@@ -24,7 +24,7 @@ func TestMain(m *testing.M) {
 
 // testConfig is a configuration that listens only on Unix sockets and hashes passwords cheaply.
 // With the default reserve, each start would fill more than 40 MiB with zeros.
-const testConfig = `store.reserve = "3MiB"
+const testConfig = `store.reserve = "1MiB"
 [server]
 data_dir = "data"
 log_format = "json"
@@ -42,61 +42,51 @@ address = "unix:lmtp.sock"
 protocol = "lmtp"
 `
 
-// TestScripts runs the scripts in testdata/script. In the mode "socket", the command "server" starts a
-// server, and subcommands use its control socket. In the mode "direct", which only CI adds, it does
-// nothing, and subcommands open the store themselves.
+// TestScripts runs the scripts in testdata/script, with a server. It is not parallel, because its
+// commands change the working directory and the environment of this process.
 func TestScripts(t *testing.T) {
+	runScripts(t, "socket", new(inProcess).run)
+}
+
+// TestScriptProcesses runs the scripts with a process for each command, with and without a server.
+func TestScriptProcesses(t *testing.T) {
 	t.Parallel()
-	if testing.Short() {
-		t.Skip("starts hundreds of processes, slowly with the race detector")
-	}
+	testhost.SkipUnlessThorough(t)
 	for _, mode := range []string{"direct", "socket"} {
-		t.Run(mode, func(t *testing.T) {
-			if mode == "direct" && !testhost.Thorough() {
-				t.Skip("runs with STARLING_E2E=1")
-			}
-			testscript.Run(t, testscript.Params{
-				Dir:                 "testdata/script",
-				RequireExplicitExec: true,
-				Setup: func(e *testscript.Env) error {
-					e.Setenv("IMAPD_CONFIG", filepath.Join(e.WorkDir, "config.toml"))
-					e.Setenv("MODE", mode)
-					e.Setenv("GOGC", "400") // most commands then end before their first garbage collection
-					return os.WriteFile(filepath.Join(e.WorkDir, "config.toml"), []byte(testConfig), 0o600)
-				},
-				Condition: func(cond string) (bool, error) { return cond == mode, nil },
-				Cmds: map[string]func(*testscript.TestScript, bool, []string){
-					"code":   code,
-					"server": startServer,
-					"stopped": func(ts *testscript.TestScript, neg bool, _ []string) {
-						ts.Check(awaitNobody(filepath.Join(ts.Getenv("WORK"), "data", "control.sock")))
-					},
-				},
-			})
-		})
+		t.Run(mode, func(t *testing.T) { runScripts(t, mode, execImapd) })
 	}
 }
 
-// code runs a program and checks its exit code:
-//
-//	code 3 imapd check-config
-func code(ts *testscript.TestScript, neg bool, args []string) {
-	if neg || len(args) < 2 {
-		ts.Fatalf("usage: code number program [args...]")
+// runScripts runs all scripts. In the mode "socket", the command "server" starts a server, and
+// subcommands use its control socket. In the mode "direct", it does nothing, and subcommands open the
+// store themselves.
+func runScripts(t *testing.T, mode string, runner scriptRunner) {
+	if testing.Short() {
+		t.Skip("runs hundreds of commands, slowly with the race detector")
 	}
-	want, err := strconv.Atoi(args[0])
-	ts.Check(err)
-	got := 0
-	if err := ts.Exec(args[1], args[2:]...); err != nil {
-		exit, ok := errors.AsType[*exec.ExitError](err)
-		if !ok {
-			ts.Fatalf("%v", err)
-		}
-		got = exit.ExitCode()
+	dir, err := filepath.Abs("testdata/script")
+	if err != nil {
+		t.Fatal(err)
 	}
-	if got != want {
-		ts.Fatalf("exit code %d, want %d", got, want)
-	}
+	testscript.Run(t, testscript.Params{
+		Dir:                 dir,
+		RequireExplicitExec: true,
+		Setup: func(e *testscript.Env) error {
+			e.Setenv("IMAPD_CONFIG", filepath.Join(e.WorkDir, "config.toml"))
+			e.Setenv("MODE", mode)
+			e.Setenv("GOGC", "400") // most commands then end before their first garbage collection
+			return os.WriteFile(filepath.Join(e.WorkDir, "config.toml"), []byte(testConfig), 0o600)
+		},
+		Condition: func(cond string) (bool, error) { return cond == mode, nil },
+		Cmds: map[string]func(*testscript.TestScript, bool, []string){
+			"run":    runner.checkSuccess,
+			"code":   runner.checkCode,
+			"server": startServer,
+			"stopped": func(ts *testscript.TestScript, neg bool, _ []string) {
+				ts.Check(awaitNobody(filepath.Join(ts.Getenv("WORK"), "data", "control.sock")))
+			},
+		},
+	})
 }
 
 // startServer starts "imapd serve" in the mode "socket", and stops it at the end of the script.
@@ -107,6 +97,10 @@ func startServer(ts *testscript.TestScript, neg bool, args []string) {
 	cmd := exec.Command("imapd", "serve")
 	cmd.Dir = ts.Getenv("WORK")
 	cmd.Env = append(os.Environ(), "IMAPD_CONFIG="+ts.Getenv("IMAPD_CONFIG"))
+	data := filepath.Join(cmd.Dir, "data")
+	if _, err := os.Stat(data); errors.Is(err, os.ErrNotExist) {
+		ts.Check(emptystore.Create(data))
+	}
 	log, err := os.Create(filepath.Join(cmd.Dir, "server.log"))
 	ts.Check(err)
 	cmd.Stderr = log
@@ -119,7 +113,7 @@ func startServer(ts *testscript.TestScript, neg bool, args []string) {
 			ts.Logf("server: %v\n%s", err, b)
 		}
 	})
-	ts.Check(awaitSocket(filepath.Join(cmd.Dir, "data", "control.sock")))
+	ts.Check(awaitSocket(filepath.Join(data, "control.sock")))
 }
 
 // awaitSocket waits until a server listens on the socket.

@@ -100,17 +100,21 @@ func (p *process) stop() {
 	}
 }
 
-// imapd runs a command that must succeed, and returns its output.
+// imapd runs a command that must succeed, in this process, and returns its output.
 func imapd(t *testing.T, args ...string) string {
 	t.Helper()
-	cmd := exec.Command("imapd", args...)
-	var stderr bytes.Buffer
-	cmd.Stderr = &stderr
-	out, err := cmd.Output()
-	if err != nil {
-		t.Fatalf("imapd %s: %v\n%s", strings.Join(args, " "), err, stderr.Bytes())
+	var stdout, stderr strings.Builder
+	if code := run(args, strings.NewReader(""), &stdout, &stderr); code != 0 {
+		t.Fatalf("imapd %s: exit code %d\n%s", strings.Join(args, " "), code, &stderr)
 	}
-	return string(out)
+	return stdout.String()
+}
+
+// tryImapd runs a command in this process, and returns its exit code and both of its outputs.
+func tryImapd(input string, args ...string) (code int, output string) {
+	var out strings.Builder
+	code = run(args, strings.NewReader(input), &out, &out)
+	return code, out.String()
 }
 
 // folder returns a new folder with a configuration file. The file contains testConfig, followed by
@@ -147,10 +151,8 @@ func freeAddr(t *testing.T) string {
 // addAda adds the user ada with the password "secret".
 func addAda(t *testing.T, file string) {
 	t.Helper()
-	add := exec.Command("imapd", "user", "add", "ada", "--password-stdin", "-c", file)
-	add.Stdin = strings.NewReader("secret\n")
-	if out, err := add.CombinedOutput(); err != nil {
-		t.Fatalf("%v: %s", err, out)
+	if code, out := tryImapd("secret\n", "user", "add", "ada", "--password-stdin", "-c", file); code != 0 {
+		t.Fatalf("exit code %d: %s", code, out)
 	}
 }
 

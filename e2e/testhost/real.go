@@ -17,3 +17,11 @@ func NeedReal(t testing.TB) {
 		t.Skip("runs with STARLING_E2E=1")
 	}
 }
+
+// SkipUnlessThorough leaves a test to CI. It is for tests that repeat others in another mode.
+func SkipUnlessThorough(t testing.TB) {
+	t.Helper()
+	if !Thorough() {
+		t.Skip("runs with STARLING_E2E=1")
+	}
+}

@@ -9,6 +9,7 @@ import (
 
 	"github.com/starling-mail/starling/admin"
 	"github.com/starling-mail/starling/config"
+	"github.com/starling-mail/starling/internal/testsupport/emptystore"
 	"github.com/starling-mail/starling/mailbox"
 	"github.com/starling-mail/starling/mailstore"
 	"github.com/starling-mail/starling/mailstore/sqlite"
@@ -17,7 +18,7 @@ import (
 // TestExpungeFrom: messages are deleted after their time in the mailbox, and only from the selected
 // mailbox. Their date of arrival does not matter.
 func TestExpungeFrom(t *testing.T) {
-	store, err := sqlite.Open(t.Context(), sqlite.Options{Dir: t.TempDir()})
+	store, err := emptystore.Open(t, sqlite.Options{})
 	if err != nil {
 		t.Fatal(err)
 	}

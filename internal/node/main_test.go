@@ -49,6 +49,7 @@ func load(t *testing.T, more string) *config.Config {
 	if err != nil {
 		t.Fatal(err)
 	}
+	c.Store.Reserve = emptystore.SmallReserve
 	return c
 }
 
@@ -67,6 +68,7 @@ func startQuiet(t *testing.T, c *config.Config) (*Server, func()) {
 	c.TLS.Certificates = nil
 	c.Server.ControlSocket = filepath.Join(t.TempDir(), "control")
 	c.Store.Reserve = emptystore.SmallReserve
+	c.Store.Readers = emptystore.FewReaders
 	writeEmptyStores(t, c)
 	s, err := Start(t.Context(), c, Options{Log: zerolog.Nop()})
 	if err != nil {

@@ -10,6 +10,7 @@ import (
 	"time"
 
 	"github.com/starling-mail/starling/config"
+	"github.com/starling-mail/starling/e2e/testhost"
 	"github.com/starling-mail/starling/internal/testsupport/rawclient"
 )
 
@@ -40,11 +41,12 @@ func runRelaySite(t *testing.T, secure bool, keys string) *relaySite {
 	s.must(s.backend.(*net.TCPListener).SetDeadline(time.Now().Add(testTimeout)))
 	security := `tls = "none"`
 	if secure {
-		s.must(SelfSigned(s.path("tls.crt"), s.path("tls.key")))
-		pair, err := tls.LoadX509KeyPair(s.path("tls.crt"), s.path("tls.key"))
+		certFile, keyFile, err := testhost.SelfSigned(s.dir)
+		s.must(err)
+		pair, err := tls.LoadX509KeyPair(certFile, keyFile)
 		s.must(err)
 		s.backend = tls.NewListener(s.backend, &tls.Config{Certificates: []tls.Certificate{pair}})
-		security = "ca_file = 'tls.crt'\nserver_name = 'localhost'"
+		security = "ca_file = 'cert.pem'\nserver_name = 'localhost'"
 	}
 	c := s.configure(fmt.Sprintf(`%s
 store.kind = "none"
@@ -56,7 +58,7 @@ mode = "relay"
 keep_separator = true
 %s`, keys, s.backend.Addr(), security))
 	if secure {
-		c.TLS.Certificates = []config.Certificate{{Cert: s.path("tls.crt"), Key: s.path("tls.key")}}
+		c.TLS.Certificates = []config.Certificate{{Cert: s.path("cert.pem"), Key: s.path("key.pem")}}
 		c.Listen[0].Protocol = config.ProtocolIMAPS
 	}
 	s.start(c, Options{})

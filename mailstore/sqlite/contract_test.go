@@ -35,7 +35,7 @@ func testContract(t *testing.T, largeCopy, bundleSize int) {
 			ExpungeRetention: o.ExpungeRetention,
 			RemovedRetention: o.RemovedRetention,
 			DeletedRetention: o.DeletedRetention,
-			Reserve:          3 << 20, // by default, each store fills more than 40 MiB with zeros
+			Reserve:          1 << 20, // also keeps the log small, which each store fills with zeros
 			largeCopy:        largeCopy,
 			bundleSize:       bundleSize,
 		})

@@ -107,10 +107,11 @@ func TestExpungeOnFullDisk(t *testing.T) {
 		t.Fatal(err)
 	}
 	stored := 0
+	content := mail(1, 50_000)
 	fill := func() (err error) {
 		for err == nil {
 			var d mailstore.Draft
-			if d, err = s.Receive(t.Context(), bytes.NewReader(mail(1, 50_000)), 1<<20); err != nil {
+			if d, err = s.Receive(t.Context(), bytes.NewReader(content), 1<<20); err != nil {
 				return err
 			}
 			if _, err = s.Append(t.Context(), inbox, []mailstore.Incoming{{Draft: d}}); err == nil {

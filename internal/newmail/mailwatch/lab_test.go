@@ -62,7 +62,7 @@ func newLabAt(t *testing.T, server string) *lab {
 	l.must(err)
 	t.Cleanup(func() { l.client.Close() })
 	l.must(l.client.Login("ada", "secret").Wait())
-	l.store, err = sqlite.Open(t.Context(), sqlite.Options{Dir: emptystore.Dir(t), Reserve: 1 << 20, Publish: func(events []mailbox.Event) {
+	l.store, err = emptystore.Open(t, sqlite.Options{Publish: func(events []mailbox.Event) {
 		l.mu.Lock()
 		defer l.mu.Unlock()
 		for _, e := range events {

@@ -143,7 +143,7 @@ func (g *gate) flush() {
 }
 
 // commandLine matches the first line of a command, but not the lines of an uploaded message.
-var commandLine = regexp.MustCompile(`^(?:\w+ )?([A-Z]{2,}(?: .*)?)\r\n$`)
+var commandLine = regexp.MustCompile(`^(?:\w{1,20} )?([A-Z]{2,}(?: .*)?)\r\n$`)
 
 // run passes commands on until the connection ends.
 func (g *gate) run() {

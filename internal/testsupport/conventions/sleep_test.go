@@ -25,7 +25,7 @@ func TestNoSleep(t *testing.T) {
 		if err != nil || d.IsDir() || !isTest {
 			return err
 		}
-		f, err := parser.ParseFile(fset, path, nil, 0)
+		f, err := parser.ParseFile(fset, path, nil, parser.SkipObjectResolution)
 		if err != nil {
 			return err
 		}

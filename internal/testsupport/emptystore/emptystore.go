@@ -26,30 +26,39 @@ func Dir(t testing.TB) string {
 
 // SmallReserve is a value for sqlite.Options.Reserve. It also keeps SQLite's log small. By default, each
 // store fills more than 40 MiB with zeros when it is opened.
-const SmallReserve = 3 << 20
+const SmallReserve = 1 << 20
 
-// Open opens an empty store with a small reserve in a temporary folder. The caller closes it.
+// FewReaders is a value for sqlite.Options.Readers. Each reader parses the schema when the store is opened.
+const FewReaders = 2
+
+// Open opens an empty store in a temporary folder, with SmallReserve and FewReaders. The caller closes it.
 func Open(t testing.TB, o sqlite.Options) (*sqlite.Store, error) {
 	t.Helper()
 	o.Dir = Dir(t)
 	o.Reserve = SmallReserve
+	o.Readers = FewReaders
 	return sqlite.Open(t.Context(), o)
 }
 
-// Write puts an empty store into a folder, which it creates if necessary. Each such store gets its own
-// identity when it is opened.
+// Write is like Create, but an error fails the test.
 func Write(t testing.TB, dir string) {
 	t.Helper()
+	if err := Create(dir); err != nil {
+		t.Fatal(err)
+	}
+}
+
+// Create puts an empty store into a folder, which it creates if necessary. Each such store gets its own
+// identity when it is opened.
+func Create(dir string) error {
 	content, err := database()
 	if err != nil {
-		t.Fatal(err)
+		return err
 	}
 	if err := os.MkdirAll(dir, 0o700); err != nil {
-		t.Fatal(err)
+		return err
 	}
-	if err := os.WriteFile(filepath.Join(dir, databaseName), content, 0o600); err != nil {
-		t.Fatal(err)
-	}
+	return os.WriteFile(filepath.Join(dir, databaseName), content, 0o600)
 }
 
 // database returns the content of a database that has only the schema.
