@@ -55,6 +55,7 @@ func TestForeignHashes(t *testing.T) {
 		t.Skip("computes for long under the race detector, in one goroutine")
 	}
 	h := newTestHasher(t)
+	verified := make(map[string]bool) // several spellings have one stored form
 	for text, scheme := range foreignHashes {
 		s, err := ParseSecret(text)
 		if err != nil || s.Scheme() != scheme || s.Password != "" || !LooksHashed(text) {
@@ -67,6 +68,10 @@ func TestForeignHashes(t *testing.T) {
 		if !h.Outdated(s.Hash) {
 			t.Errorf("%s stays for ever", s.Hash)
 		}
+		if verified[s.Hash] {
+			continue
+		}
+		verified[s.Hash] = true
 		for password, want := range map[string]bool{"secret1": true, "secret2": false, "": false, "Secret1": false} {
 			if got, err := h.Verify(t.Context(), s.Hash, password); got != want || err != nil {
 				t.Errorf("%s with %q: %v, %v", s.Hash, password, got, err)

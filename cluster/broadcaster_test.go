@@ -173,8 +173,8 @@ func startAllBy(t testing.TB, count int, lanes Lanes, configure func(*Options)) 
 	var all []*member
 	for i := range count {
 		o := Options{Name: fmt.Sprintf("n%d", i+1), Keys: keys, Lanes: lanes}
-		if i > 0 {
-			o.Join = []string{all[0].GossipAddress().String()}
+		for _, m := range all { // a node that misses the gossip would wait for memberlist's next full sync
+			o.Join = append(o.Join, m.GossipAddress().String())
 		}
 		configure(&o)
 		all = append(all, start(t, o, 1<<16))

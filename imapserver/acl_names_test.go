@@ -6,6 +6,7 @@ import (
 	"testing/synctest"
 
 	"github.com/starling-mail/starling/imapserver"
+	"github.com/starling-mail/starling/internal/testsupport/emptystore"
 	"github.com/starling-mail/starling/mailbox"
 )
 
@@ -39,7 +40,7 @@ func TestEveryCommandOnAMailboxWithoutRights(t *testing.T) {
 			if !known {
 				t.Fatal("the command is missing in namedArguments")
 			}
-			dir := t.TempDir()
+			dir := emptystore.Dir(t)
 			synctest.Test(t, func(t *testing.T) {
 				w := newWorld(t, dir, imapserver.DefaultSettings(), 0, "bob", "carol")
 				w.checkNamedRights(name+" "+arguments, needed)

@@ -6,13 +6,14 @@ import (
 	"testing/synctest"
 
 	"github.com/starling-mail/starling/imapserver"
+	"github.com/starling-mail/starling/internal/testsupport/emptystore"
 	"github.com/starling-mail/starling/internal/testsupport/testwait"
 )
 
 // TestCommandsJustAfterExpunge: an expunge wakes a connection with NOTIFY, and two commands arrive
 // before it is reported. Both are answered.
 func TestCommandsJustAfterExpunge(t *testing.T) {
-	dir := t.TempDir()
+	dir := emptystore.Dir(t)
 	synctest.Test(t, func(t *testing.T) {
 		testwait.LimitBubble(t)
 		w := newWorld(t, dir, imapserver.DefaultSettings(), 0)

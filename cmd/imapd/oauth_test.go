@@ -200,7 +200,10 @@ func TestOAuthGrantForServer(t *testing.T) {
 	file := writeTemp(t, fmt.Sprintf(`
 [server]
 data_dir = "."
+[store]
+reserve = "1MiB"
 [auth]
+argon2_memory = "8KiB"
 default_domain = "example.org"
 [[upstream]]
 name = "m365"

@@ -55,6 +55,10 @@ func (p *scriptedProvider) serverConfig(t *testing.T, smtpOff bool, scopes strin
 listen = [{ address = "127.0.0.1:1143", protocol = "imap" }, { address = "127.0.0.1:1587", protocol = "submission" }]
 [server]
 data_dir = "."
+[store]
+reserve = "1MiB"
+[auth]
+argon2_memory = "8KiB"
 [[upstream]]
 name = "m365"
 address = %q

@@ -15,7 +15,7 @@ import (
 // its message, and to move the message. Only copies of the message must be refused.
 func TestLongKeywordStays(t *testing.T) {
 	t.Parallel()
-	o := Options{Dir: t.TempDir(), KeywordLength: 100_000, KeywordSize: 100_000}
+	o := Options{Dir: dirWithSchema(t), KeywordLength: 100_000, KeywordSize: 100_000}
 	s, a, inbox := populated(t, o)
 	long := strings.Repeat("k", 60_000)
 	uid := add(t, s, inbox, mail(1, 300), imap.Flag(long))

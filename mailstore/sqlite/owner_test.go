@@ -91,7 +91,7 @@ func TestWrongDatabase(t *testing.T) {
 		"older, before any record": {noRecord: true, problem: "does not know 10 of 13"},
 	} {
 		t.Run(name, func(t *testing.T) {
-			o := Options{Dir: t.TempDir(), Inline: 1000, NoMaintenance: true}
+			o := Options{Dir: dirWithSchema(t), Inline: 1000, NoMaintenance: true}
 			s := open(t, o)
 			_, inbox := account(t, s, "ada")
 			addLarge(t, s, inbox, 1, 3)
@@ -138,7 +138,7 @@ func TestWrongDatabase(t *testing.T) {
 // then reuses no UID.
 func TestOlderCopyJumps(t *testing.T) {
 	t.Parallel()
-	o := Options{Dir: t.TempDir()}
+	o := Options{Dir: dirWithSchema(t)}
 	s := open(t, o)
 	_, inbox := account(t, s, "ada")
 	older := closedDatabase(t, s)
@@ -179,7 +179,7 @@ func TestBlobsOfPostgreSQL(t *testing.T) {
 // TestDamagedOwnerRecord checks that a store with an unreadable record serves mail, but deletes none.
 func TestDamagedOwnerRecord(t *testing.T) {
 	t.Parallel()
-	o := Options{Dir: t.TempDir(), Inline: 1000, NoMaintenance: true}
+	o := Options{Dir: dirWithSchema(t), Inline: 1000, NoMaintenance: true}
 	s := open(t, o)
 	_, inbox := account(t, s, "ada")
 	addLarge(t, s, inbox, 1, 1)

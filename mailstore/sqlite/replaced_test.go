@@ -34,7 +34,7 @@ func TestReplacedFiles(t *testing.T) {
 		"log deleted": {left: 21, replace: func(path string, _ []byte) error { return os.Remove(path + "-wal") }},
 	} {
 		t.Run(name, func(t *testing.T) {
-			o := Options{Dir: t.TempDir(), NoMaintenance: true}
+			o := Options{Dir: dirWithSchema(t), NoMaintenance: true}
 			s := open(t, o)
 			_, inbox := account(t, s, "ada")
 			addLarge(t, s, inbox, 1, 1)
