@@ -80,14 +80,14 @@ func (d device) control(conn *net.TCPConn, f func(fd int) error) {
 // vanish makes the device drop all packets, like a machine that is gone.
 func (d device) vanish() {
 	testwait.Until(d, "all data is acknowledged or waits for the window", func() bool { return d.info().Unacked == 0 })
-	drop := unix.SockFprog{Len: 1, Filter: &unix.SockFilter{Code: unix.BPF_RET | unix.BPF_K}}
-	d.control(d.Conn.(*net.TCPConn), func(fd int) error {
-		return unix.SetsockoptSockFprog(fd, unix.SOL_SOCKET, unix.SO_ATTACH_FILTER, &drop)
-	})
+	d.requireTTL(255)
 }
 
-func (d device) reappear() {
-	d.control(d.Conn.(*net.TCPConn), func(fd int) error { return unix.SetsockoptInt(fd, unix.SOL_SOCKET, unix.SO_DETACH_FILTER, 0) })
+func (d device) reappear() { d.requireTTL(0) }
+
+// requireTTL makes the device drop packets with a lower TTL. Unlike a socket filter, it needs no privileges.
+func (d device) requireTTL(least int) {
+	d.control(d.Conn.(*net.TCPConn), func(fd int) error { return unix.SetsockoptInt(fd, unix.IPPROTO_IP, unix.IP_MINTTL, least) })
 }
 
 func (d device) info() (info *unix.TCPInfo) {

@@ -7,6 +7,7 @@ import (
 	"net/http"
 	"net/http/httptest"
 	"os"
+	"regexp"
 	"slices"
 	"strings"
 	"testing"
@@ -65,7 +66,8 @@ func (s *testSite) configureInstead(keys string) *config.Config {
 	s.t.Helper()
 	for line := range strings.Lines(siteKeys) {
 		key, _, _ := strings.Cut(line, "=")
-		if !strings.Contains(keys, key) {
+		replaced := regexp.MustCompile(`(?m)^\s*` + regexp.QuoteMeta(key))
+		if !replaced.MatchString(keys) {
 			keys = line + keys
 		}
 	}

@@ -76,8 +76,8 @@ func onSocket(t *testing.T, c syscall.Conn, f func(fd int) error) {
 
 // dropPackets makes a socket behave like a machine that is gone.
 func dropPackets(t *testing.T, c *net.TCPConn) {
-	drop := unix.SockFprog{Len: 1, Filter: &unix.SockFilter{Code: unix.BPF_RET | unix.BPF_K}}
-	onSocket(t, c, func(fd int) error { return unix.SetsockoptSockFprog(fd, unix.SOL_SOCKET, unix.SO_ATTACH_FILTER, &drop) })
+	const unreachableTTL = 255 // unlike a socket filter, this needs no privileges
+	onSocket(t, c, func(fd int) error { return unix.SetsockoptInt(fd, unix.IPPROTO_IP, unix.IP_MINTTL, unreachableTTL) })
 }
 
 // awaitTimeout waits until the system has given up the connection.
