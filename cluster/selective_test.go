@@ -5,6 +5,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/starling-mail/starling/e2e/testhost"
 	"github.com/starling-mail/starling/eventbus"
 	"github.com/starling-mail/starling/eventbus/codec"
 	"github.com/starling-mail/starling/eventbus/eventbustest"
@@ -19,6 +20,9 @@ func TestSelectiveBuses(t *testing.T) {
 		t.Run(c.String(), func(t *testing.T) {
 			if c == codec.JSON && testing.Short() {
 				t.Skip("only the encoding differs, which is slow under the race detector")
+			}
+			if c == codec.JSON {
+				testhost.SkipUnlessThorough(t)
 			}
 			eventbustest.Run(t, func(t *testing.T) eventbustest.Buses {
 				b := eventbustest.Buses{Queue: 64}

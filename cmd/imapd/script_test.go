@@ -147,7 +147,8 @@ const testTimeout = time.Minute
 func eventually(f func() error) error {
 	ctx, cancel := context.WithTimeout(context.Background(), testTimeout)
 	defer cancel()
-	tick := time.NewTicker(10 * time.Millisecond)
+	interval := 10 * time.Millisecond
+	tick := time.NewTicker(interval)
 	defer tick.Stop()
 	for {
 		err := f()
@@ -156,6 +157,8 @@ func eventually(f func() error) error {
 		}
 		select {
 		case <-tick.C:
+			interval = min(interval+interval/10, 200*time.Millisecond) // f may run a whole command
+			tick.Reset(interval)
 		case <-ctx.Done():
 			return fmt.Errorf("still failing at the time limit: %w", err)
 		}

@@ -65,6 +65,7 @@ client_id = "id"
 %[5]s
 `, c.imap, c.pop3, c.smtp, c.issuer, oauth, c.ntfy))
 	settings.Auth.Throttle = false
+	writeEmptyStores(t, settings)
 	s, err := Start(t.Context(), settings, Options{})
 	if err != nil {
 		t.Fatal(err)

@@ -30,6 +30,7 @@ func runningNode(t *testing.T, tables string) *Server {
 }
 
 func runConfigured(t *testing.T, c *config.Config) *Server {
+	writeEmptyStores(t, c)
 	s, err := Start(t.Context(), c, Options{})
 	if err != nil {
 		t.Fatal(err)

@@ -92,7 +92,7 @@ func TestBackupKeepsBetterCopy(t *testing.T) {
 // TestBlobsNotMounted: the store does not open with an empty folder in place of its large messages.
 func TestBlobsNotMounted(t *testing.T) {
 	t.Parallel()
-	dir := t.TempDir()
+	dir := dirWithSchema(t)
 	s := open(t, Options{Dir: dir, Inline: 1000})
 	_, inbox := account(t, s, "ada")
 	add(t, s, inbox, mail(1, 20_000))
@@ -123,7 +123,7 @@ func TestInterruptedRestoreIsNoNewStore(t *testing.T) {
 // TestDatabaseMissing: no new store begins beside the large messages of another one.
 func TestDatabaseMissing(t *testing.T) {
 	t.Parallel()
-	dir := t.TempDir()
+	dir := dirWithSchema(t)
 	s := open(t, Options{Dir: dir, Inline: 1000})
 	_, inbox := account(t, s, "ada")
 	add(t, s, inbox, mail(1, 20_000))

@@ -3,6 +3,7 @@ package sqlite
 import (
 	"crypto/rand"
 	"os"
+	"slices"
 	"sync"
 	"sync/atomic"
 	"testing"
@@ -21,7 +22,9 @@ func fillLog(t *testing.T, s *Store, n int) {
 	t.Helper()
 	data := make([]byte, 1<<20)
 	for range n {
-		rand.Read(data) // SQLite does not write pages that stay the same
+		for page := range slices.Chunk(data, pageSize/2) { // SQLite does not write pages that stay the same
+			rand.Read(page[:8])
+		}
 		if err := s.exec(t.Context(), "fill", `INSERT INTO index_parts (part, data) VALUES (1, ?) ON CONFLICT (part) DO UPDATE SET data = excluded.data`, data); err != nil {
 			t.Fatal(err)
 		}

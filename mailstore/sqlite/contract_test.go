@@ -3,6 +3,7 @@ package sqlite
 import (
 	"testing"
 
+	"github.com/starling-mail/starling/e2e/testhost"
 	"github.com/starling-mail/starling/mailstore"
 	"github.com/starling-mail/starling/mailstore/storetest"
 )
@@ -15,6 +16,7 @@ func TestContractSlices(t *testing.T) {
 	if testing.Short() {
 		t.Skip("repeats TestContract")
 	}
+	testhost.SkipUnlessThorough(t)
 	testContract(t, 1, 2)
 }
 

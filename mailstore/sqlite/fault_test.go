@@ -190,7 +190,7 @@ func TestCommitOutcome(t *testing.T) {
 		}
 		return 0
 	}, nil)
-	dir := t.TempDir()
+	dir := dirWithSchema(t)
 	s := open(t, Options{Dir: dir, VFS: v.name, NoMaintenance: true})
 	_, inbox := account(t, s, "ada")
 	d := receive(t, s, mail(1, 3000))

@@ -16,7 +16,7 @@ import (
 func TestFeedSize(t *testing.T) {
 	t.Parallel()
 	const limit = 20_000
-	dir := t.TempDir()
+	dir := dirWithSchema(t)
 	o := Options{Dir: dir, FeedSize: limit, MaintainEvery: time.Hour}
 	s := open(t, o)
 	_, inbox := account(t, s, "ada")

@@ -15,7 +15,7 @@ import (
 func TestMessageWithoutBytes(t *testing.T) {
 	t.Parallel()
 	for _, lose := range []string{`DELETE FROM packed; DELETE FROM bodies`, `DELETE FROM contents`} {
-		dir := t.TempDir()
+		dir := dirWithSchema(t)
 		s := open(t, Options{Dir: dir})
 		_, inbox := account(t, s, "ada")
 		add(t, s, inbox, mail(1, 500))

@@ -12,7 +12,7 @@ import (
 // their quarantine. Recent blobs stay, and so do the blobs of messages and of a draft in progress.
 func TestOrphans(t *testing.T) {
 	t.Parallel()
-	dir := t.TempDir()
+	dir := dirWithSchema(t)
 	s := open(t, Options{Dir: dir, Inline: 1000})
 	_, inbox := account(t, s, "ada")
 	add(t, s, inbox, mail(1, 5000))

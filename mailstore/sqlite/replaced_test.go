@@ -68,7 +68,7 @@ func TestReplacedFiles(t *testing.T) {
 // TestMovedBlobsAreNoDamage: SEARCH would leave out a damaged message.
 func TestMovedBlobsAreNoDamage(t *testing.T) {
 	t.Parallel()
-	dir := t.TempDir()
+	dir := dirWithSchema(t)
 	s := open(t, Options{Dir: dir, Inline: 1000, NoMaintenance: true})
 	_, inbox := account(t, s, "ada")
 	addLarge(t, s, inbox, 1, 1)
