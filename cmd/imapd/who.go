@@ -95,7 +95,7 @@ func (a *app) whoClients(user string) error {
 }
 
 func showWho(out io.Writer, found whoResult, now time.Time) error {
-	err := writeClients(out, found.Connections, now)
+	err := writeClients(out, found.Connections, found.Unanswered, now)
 	for _, c := range found.Connections {
 		if trouble := c.Trouble(); trouble != "" && err == nil {
 			_, err = fmt.Fprintf(out, "PROBLEM: the client of %s at %s (session %s) %s\n", display.Printable(c.User), c.Address, c.LoginID, trouble)
@@ -105,9 +105,13 @@ func showWho(out io.Writer, found whoResult, now time.Time) error {
 }
 
 // writeClients writes a table of connections, and their number.
-func writeClients(out io.Writer, list []admin.Connection, now time.Time) error {
+func writeClients(out io.Writer, list []admin.Connection, unanswered []string, now time.Time) error {
 	if len(list) == 0 {
-		_, err := fmt.Fprintln(out, "No clients are connected.")
+		text := "No clients are connected."
+		if len(unanswered) > 0 {
+			text = "No clients are connected to the nodes that have answered."
+		}
+		_, err := fmt.Fprintln(out, text)
 		return err
 	}
 	const columns = "USER\tADDRESS\tCLIENT\tTLS\tMAILBOX\tSINCE\tIDLE\tSESSION\tNODE"

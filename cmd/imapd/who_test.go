@@ -171,3 +171,15 @@ func TestLoggedOutWithoutServer(t *testing.T) {
 		t.Error(err)
 	}
 }
+
+func TestWhoClaimsNothingOfSilentNodes(t *testing.T) {
+	for want, unanswered := range map[string][]string{
+		"No clients are connected.\n":                                 nil,
+		"No clients are connected to the nodes that have answered.\n": {"n2"},
+	} {
+		var out strings.Builder
+		if err := showWho(&out, whoResult{Unanswered: unanswered}, time.Now()); err != nil || out.String() != want {
+			t.Errorf("got %q, %v; want %q", &out, err, want)
+		}
+	}
+}

@@ -48,7 +48,7 @@ func formatUserReport(r admin.UserReport, now time.Time) []byte {
 	}
 
 	fmt.Fprint(out, "\nClients\n")
-	_ = writeClients(out, r.Connections, now)
+	_ = writeClients(out, r.Connections, r.Unanswered, now)
 	if r.Backend.Upstream != "" {
 		fmt.Fprint(out, "\nConnections to the backend\n")
 		isRelayed := func(m admin.WatchedMailbox) bool { return m.Method == admin.WatchedByClient }
