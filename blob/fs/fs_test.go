@@ -263,3 +263,23 @@ func TestFolderGone(t *testing.T) {
 		}
 	}
 }
+
+func TestListAmongOtherFiles(t *testing.T) {
+	dir := t.TempDir()
+	s := open(t, dir)
+	id := put(t, s, []byte("text"))
+	shard := filepath.Join(dir, id.String()[:2])
+	moved := shard + ".moved"
+	err := errors.Join(
+		os.Rename(shard, moved),
+		os.Symlink(moved, shard),
+		os.Mkdir(filepath.Join(dir, "lost+found"), 0),
+		os.WriteFile(filepath.Join(dir, "a~"), nil, 0o600),
+		os.WriteFile(filepath.Join(dir, "cafe"), nil, 0o600))
+	if err != nil {
+		t.Fatal(err)
+	}
+	if got := list(t, s); len(got) != 1 || got[id] != 4 {
+		t.Errorf("got %v, want only %v", got, id)
+	}
+}
