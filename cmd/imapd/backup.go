@@ -201,7 +201,7 @@ type backupCheck struct {
 // verification. The server ignores directories that it does not use for its backups.
 func (a *app) tellChecked(ctx context.Context, check backupCheck) {
 	c, err := config.Load(a.configFile)
-	if err != nil {
+	if err != nil || c.Store.Kind == config.StoreNone {
 		return
 	}
 	folder, err := filepath.Abs(check.folder)

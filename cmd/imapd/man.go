@@ -59,7 +59,7 @@ func manPage(cmd *cobra.Command) []byte {
 	// Without a date, the same source always gives the same page.
 	fmt.Fprintf(&b, ".TH %q 8 \"\" \"Starling\" \"Starling\"\n", strings.ToUpper(manName(cmd)))
 	fmt.Fprintf(&b, ".SH NAME\n%s \\- %s\n", roff(manName(cmd)), roff(cmd.Short))
-	section("SYNOPSIS", cmd.UseLine())
+	section("SYNOPSIS", synopsis(cmd))
 	section("DESCRIPTION", cmd.Long)
 	section("OPTIONS", cmd.LocalFlags().FlagUsages()+cmd.InheritedFlags().FlagUsages())
 	section("EXAMPLES", cmd.Example)
@@ -74,6 +74,12 @@ func manPage(cmd *cobra.Command) []byte {
 	}
 	section("SEE ALSO", strings.Join(related, "\n"))
 	return b.Bytes()
+}
+
+// synopsis returns the usage line of a command's help. Inherited flags count for its "[flags]".
+func synopsis(cmd *cobra.Command) string {
+	cmd.Flags().AddFlagSet(cmd.InheritedFlags())
+	return cmd.UseLine()
 }
 
 // requestStart matches the characters that make a line of a manual page a request.

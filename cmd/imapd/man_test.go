@@ -24,7 +24,7 @@ func TestManPages(t *testing.T) {
 		if err != nil {
 			t.Fatal(err)
 		}
-		for _, part := range []string{cmd.Short, cmd.Long, cmd.Example} {
+		for _, part := range []string{cmd.Short, cmd.Long, cmd.Example, "[flags]"} {
 			if !strings.Contains(string(text), roff(strings.Trim(part, "\n"))) {
 				t.Errorf("the page of %q lacks\n%s", cmd.CommandPath(), part)
 			}

@@ -236,3 +236,17 @@ func TestProxyCommandsAreComplete(t *testing.T) {
 	}
 	walk(root)
 }
+
+// A proxy has no metrics about backups, so it is not told the result.
+func TestProxyVerifiesBackupOfAnotherNode(t *testing.T) {
+	t.Parallel()
+	dir, storeFile := folder(t, "")
+	saved := filepath.Join(dir, "saved")
+	addAda(t, storeFile)
+	imapd(t, "backup", saved, "-c", storeFile)
+	_, file := proxyFolder(t)
+	start(t, "serve", "-c", file).await("serving")
+	if code, out := tryImapd("", "backup", "verify", saved, "-c", file); code != 0 || strings.Contains(out, "metrics") {
+		t.Errorf("exit code %d: %s", code, out)
+	}
+}

@@ -41,8 +41,7 @@ func describeCommand(page *strings.Builder, cmd *cobra.Command) {
 	fmt.Fprintf(page, "%s %s\n\n%s.\n\n", level, cmd.CommandPath(), cmd.Short)
 	var parts []string
 	if !cmd.HasSubCommands() {
-		cmd.Flags().AddFlagSet(cmd.InheritedFlags()) // as for --help, so that the line has "[flags]"
-		parts = append(parts, cmd.UseLine())
+		parts = append(parts, synopsis(cmd))
 	}
 	if cmd.Long != "" {
 		parts = append(parts, cmd.Long)

@@ -112,14 +112,13 @@ func claim(path string) (err error) {
 	if err != nil {
 		return err
 	}
-	if id == applicationID {
-		return nil
-	}
 	tables, err := integer(c, "SELECT count(*) FROM sqlite_schema")
 	if err != nil {
 		return err
 	}
 	switch {
+	case id == applicationID:
+		return nil
 	case id == backupID:
 		return adoptBackup(c, filepath.Dir(path))
 	case id != 0 || tables != 0:

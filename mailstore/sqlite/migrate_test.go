@@ -141,3 +141,15 @@ func TestForeign(t *testing.T) {
 		})
 	}
 }
+
+func TestDamagedSchemaIsCorrupt(t *testing.T) {
+	t.Parallel()
+	dir := dirWithSchema(t)
+	db, err := sqlite3.Open(filepath.Join(dir, databaseName), "")
+	noError(t, err)
+	noError(t, execAll(db, `PRAGMA writable_schema = ON`, `UPDATE sqlite_schema SET sql = 'CREATE TABLX x' WHERE name = 'bodies'`))
+	noError(t, db.Close())
+	if _, err := Open(t.Context(), Options{Dir: dir, Reserve: -1}); mailbox.KindOf(err) != mailbox.Corrupt {
+		t.Errorf("got %v, want kind Corrupt", err)
+	}
+}
