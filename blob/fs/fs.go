@@ -54,6 +54,9 @@ func OpenShared(files Files, node string) (*Store, error) {
 		return nil, failure("open blobs", err)
 	}
 	for _, e := range left {
+		if e.IsDir() { // of another program
+			continue
+		}
 		_, writer, _ := strings.Cut(e.Name(), "@")
 		if info, err := e.Info(); err != nil || writer != node && time.Since(info.ModTime()) < abandoned {
 			continue

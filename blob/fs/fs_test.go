@@ -274,12 +274,13 @@ func TestListAmongOtherFiles(t *testing.T) {
 		os.Rename(shard, moved),
 		os.Symlink(moved, shard),
 		os.Mkdir(filepath.Join(dir, "lost+found"), 0),
+		os.MkdirAll(filepath.Join(dir, "incoming", ".snapshot", "daily"), 0o700),
 		os.WriteFile(filepath.Join(dir, "a~"), nil, 0o600),
 		os.WriteFile(filepath.Join(dir, "cafe"), nil, 0o600))
 	if err != nil {
 		t.Fatal(err)
 	}
-	if got := list(t, s); len(got) != 1 || got[id] != 4 {
+	if got := list(t, open(t, dir)); len(got) != 1 || got[id] != 4 {
 		t.Errorf("got %v, want only %v", got, id)
 	}
 }

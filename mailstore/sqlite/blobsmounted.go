@@ -19,7 +19,8 @@ import (
 // would know none of them, and its maintenance would delete them all.
 func (s *Store) checkDatabaseExists(ctx context.Context, blobs blob.Store) error {
 	info, err := os.Stat(s.path)
-	isNew := errors.Is(err, os.ErrNotExist) || err == nil && info.Size() == 0
+	// SQLite also takes a file of one byte for an empty one.
+	isNew := errors.Is(err, os.ErrNotExist) || err == nil && info.Size() <= 1
 	if !isNew || s.o.Files != nil {
 		return nil
 	}

@@ -65,3 +65,18 @@ func TestOutdatedBlobs(t *testing.T) {
 		add(t, open(t, o), inbox, mail(3, 5000))
 	})
 }
+
+func TestEmptiedDatabaseBesideBlobs(t *testing.T) {
+	t.Parallel()
+	s := open(t, Options{Inline: 1000})
+	_, inbox := account(t, s, "ada")
+	add(t, s, inbox, mail(1, 100_000))
+	noError(t, s.Close())
+	for _, content := range []string{"", "\n", "\r\n"} {
+		noError(t, os.WriteFile(s.path, []byte(content), 0o600))
+		if fresh, err := Open(t.Context(), s.o); err == nil {
+			fresh.Close()
+			t.Errorf("a new store has begun in a file with %q", content)
+		}
+	}
+}

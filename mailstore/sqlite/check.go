@@ -55,6 +55,10 @@ func (s *Store) Check(ctx context.Context, o mailstore.CheckOptions, report func
 			return unavailable(opCheck, err)
 		}
 	}
+	// The steps have read the open files, which may no longer be those in the data folder.
+	if err := s.checkFiles(); err != nil {
+		return unavailable(opCheck, err)
+	}
 	return nil
 }
 

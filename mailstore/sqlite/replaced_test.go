@@ -52,6 +52,9 @@ func TestReplacedFiles(t *testing.T) {
 			if mailbox.KindOf(err) != mailbox.Unavailable || s.Ready(t.Context()) == nil {
 				t.Errorf("append: %v; ready: %v", err, s.Ready(t.Context()))
 			}
+			if err := s.Check(t.Context(), mailstore.CheckOptions{}, func(mailstore.Finding) {}); err == nil {
+				t.Error("the check has not noticed it")
+			}
 			noError(t, s.Close())
 
 			s = open(t, o)
