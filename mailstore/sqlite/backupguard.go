@@ -59,9 +59,10 @@ func structuralDamage(c *sqlite3.Conn) (string, error) {
 }
 
 // damagedBodies verifies the messages that a database has in its own file, and names the damaged ones.
+// Of a message in a blob, the database has only the structure.
 func damagedBodies(ctx context.Context, c *sqlite3.Conn, codec *incoming.Codec) (*mailstore.Damage, error) {
-	const query = `SELECT c.body, c.email_id, c.structure, ` + bodyColumns + `
-		FROM contents c` + bodyJoins + ` WHERE b.blob IS NULL`
+	const query = `SELECT c.body, c.email_id, c.structure, ` + bodyColumns + `, b.blob IS NULL
+		FROM contents c` + bodyJoins
 	damage := new(mailstore.Damage)
 	err := rows(c, query, func(r *sqlite3.Stmt) error {
 		body := incoming.Stored{
@@ -70,7 +71,8 @@ func damagedBodies(ctx context.Context, c *sqlite3.Conn, codec *incoming.Codec) 
 			Encoding:  incoming.Encoding(r.Int(3)),
 			Data:      r.Bytes(4),
 		}
-		fault, err := codec.VerifyWhole(ctx, nil, &body)
+		inline := r.Int(5) != 0
+		fault, err := codec.Verify(ctx, nil, &body, inline)
 		if fault != "" {
 			damage.Add(fmt.Sprintf("%s: %s", bodyName(r.Int(0)), fault))
 		}

@@ -123,3 +123,19 @@ func TestCheckWithDamagedPage(t *testing.T) {
 		})
 	}
 }
+
+// The blob is intact and already saved, so the backup does not read it again.
+func TestBackupOfDamagedStructure(t *testing.T) {
+	t.Parallel()
+	folder := t.TempDir()
+	s := open(t, Options{Inline: 1000, NoMaintenance: true})
+	_, inbox := account(t, s, "ada")
+	addLarge(t, s, inbox, 1, 1)
+	_, err := s.BackUp(t.Context(), folder, 1)
+	noError(t, err)
+	noError(t, s.exec(t.Context(), "test", `UPDATE contents SET structure = substr(structure, 1, 3)`))
+	done, err := s.BackUp(t.Context(), folder, 1)
+	if err != nil || done.Missing != 1 || done.Kept != 2 || len(verify(t, folder)) == 0 {
+		t.Errorf("%+v, %v; verify: %q", done, err, verify(t, folder))
+	}
+}
