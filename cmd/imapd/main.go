@@ -37,7 +37,8 @@ func main() {
 func run(args []string, stdin io.Reader, stdout, stderr io.Writer) int {
 	a := &app{stdin: stdin, stdout: stdout, stderr: stderr}
 	root := a.root()
-	if slices.ContainsFunc(args, isCompletionRequest) { // this is slow, and cobra never frees its memory
+	// Registering completions visits all flags, and cobra keeps them until the process ends.
+	if slices.ContainsFunc(args, isCompletionRequest) {
 		a.completeValues(root)
 	}
 	root.SetArgs(args)

@@ -13,12 +13,10 @@ func Thorough() bool { return os.Getenv("STARLING_E2E") != "" }
 // Starling and may not be installed.
 func NeedReal(t testing.TB) {
 	t.Helper()
-	if os.Getenv("STARLING_E2E") == "" {
-		t.Skip("runs with STARLING_E2E=1")
-	}
+	SkipUnlessThorough(t)
 }
 
-// SkipUnlessThorough leaves a test to CI. It is for tests that repeat others in another mode.
+// SkipUnlessThorough leaves a test to CI, such as one that repeats another test in a further mode.
 func SkipUnlessThorough(t testing.TB) {
 	t.Helper()
 	if !Thorough() {

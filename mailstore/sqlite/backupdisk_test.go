@@ -242,7 +242,7 @@ func TestVanishedBackups(t *testing.T) {
 
 // TestRestartOnFullDisk: other programs take each byte that the store frees.
 func TestRestartOnFullDisk(t *testing.T) {
-	o := Options{Dir: dirWithSchema(t), NoMaintenance: true}
+	o := Options{Dir: t.TempDir(), NoMaintenance: true}
 	smallDisk(t, o.Dir, "8m")
 	s := open(t, o)
 	account(t, s, "ada")

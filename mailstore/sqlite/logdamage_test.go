@@ -47,7 +47,7 @@ func TestDamagedLog(t *testing.T) {
 		"torn commit":     {spoil: func(log []byte) { copy(log[last+100:], "garbage") }, lost: true},
 	} {
 		t.Run(name, func(t *testing.T) {
-			o := Options{Dir: dirWithSchema(t), Reserve: 3 << 20}
+			o := Options{Dir: t.TempDir(), Reserve: 3 << 20}
 			spoilt := bytes.Clone(log)
 			c.spoil(spoilt)
 			noError(t, os.WriteFile(filepath.Join(o.Dir, databaseName), database, 0o600))
