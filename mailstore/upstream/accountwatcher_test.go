@@ -264,6 +264,21 @@ func TestHint(t *testing.T) {
 	}
 }
 
+// TestHintDuringPoll: the running poll may have asked before the delivery, so another one follows.
+func TestHintDuringPoll(t *testing.T) {
+	for offset := roundTrip / 4; offset < 6*roundTrip; offset += roundTrip / 2 {
+		onSite(t, 1, withWatchers(1), func(s *site) {
+			s.hidden = "NOTIFY"
+			in := s.idleIn("INBOX", "Work")
+			s.nodes[0].store.Hint("ada") // starts the poll
+			elapse(offset)
+			in.deliver("Work")
+			s.nodes[0].store.Hint("ada")
+			in.expect(2*promptly, "Work")
+		})
+	}
+}
+
 // TestHintsAreCoalesced: many hints need few commands, and hints for other users need none.
 func TestHintsAreCoalesced(t *testing.T) {
 	onSite(t, 2, preferNotify, func(s *site) {
