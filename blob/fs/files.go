@@ -1,6 +1,7 @@
 package fs
 
 import (
+	"errors"
 	"io"
 	"io/fs"
 	"os"
@@ -14,7 +15,7 @@ import (
 type Files interface {
 	Mkdir(name string) error
 	Create(name string) (File, error) // creates a new file for writing
-	Open(name string) (File, error)   // for reading
+	Open(name string) (File, error)   // for reading; also a folder
 	Rename(from, to string) error
 	Remove(name string) error
 	SyncDir(name string) error // makes a folder's entries durable
@@ -77,4 +78,18 @@ func (f osFile) Size() (int64, error) {
 		return 0, err
 	}
 	return fi.Size(), nil
+}
+
+// statOnDisk describes the target of a name. The error is errors.ErrUnsupported for simulated files.
+func statOnDisk(files Files, name string) (fs.FileInfo, error) {
+	f, err := files.Open(name)
+	if err != nil {
+		return nil, err
+	}
+	defer f.Close()
+	onDisk, ok := f.(osFile)
+	if !ok {
+		return nil, errors.ErrUnsupported
+	}
+	return onDisk.Stat()
 }

@@ -10,6 +10,7 @@ import (
 	"io"
 	"io/fs"
 	"iter"
+	"os"
 	"path"
 	"strings"
 	"sync"
@@ -258,7 +259,30 @@ func (s *Store) listShards() ([]string, error) {
 			names = append(names, e.Name())
 		}
 	}
-	return names, nil
+	return names, s.checkDistinct(names)
+}
+
+// checkDistinct returns an error if links or mounts make one folder of two. Each of its files would
+// be listed under a second ID that no message has, and be deleted for that reason.
+func (s *Store) checkDistinct(shards []string) error {
+	var seen []fs.FileInfo
+	for _, name := range shards {
+		info, err := statOnDisk(s.files, name)
+		if errors.Is(err, fs.ErrNotExist) || errors.Is(err, errors.ErrUnsupported) {
+			continue
+		}
+		if err != nil {
+			return err
+		}
+		for _, other := range seen {
+			if os.SameFile(info, other) {
+				const text = "the subdirectories %s and %s lead to the same directory: give each its own copy of it"
+				return fmt.Errorf(text, other.Name(), name)
+			}
+		}
+		seen = append(seen, info)
+	}
+	return nil
 }
 
 // failure wraps an error of the file system in a *mailbox.Error of the matching Kind.

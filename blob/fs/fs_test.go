@@ -4,6 +4,7 @@ import (
 	"bytes"
 	"context"
 	"errors"
+	"fmt"
 	"io"
 	"os"
 	"path/filepath"
@@ -282,5 +283,49 @@ func TestListAmongOtherFiles(t *testing.T) {
 	}
 	if got := list(t, open(t, dir)); len(got) != 1 || got[id] != 4 {
 		t.Errorf("got %v, want only %v", got, id)
+	}
+}
+
+// Callers delete listed blobs that they do not know, so no file may be listed under a wrong ID.
+func TestListLinkedFolders(t *testing.T) {
+	for name, c := range map[string]struct {
+		links   map[string]string
+		refused bool
+	}{
+		"separate targets":  {links: map[string]string{"aa": "disk1", "bb": "disk2"}},
+		"missing targets":   {links: map[string]string{"bb": "gone", "cc": "gone"}},
+		"one target":        {links: map[string]string{"aa": "disk1", "bb": "./disk1/"}, refused: true},
+		"link to a sibling": {links: map[string]string{"bb": "aa"}, refused: true},
+	} {
+		t.Run(name, func(t *testing.T) {
+			dir := t.TempDir()
+			err := errors.Join(os.Mkdir(filepath.Join(dir, "disk1"), 0o700), os.Mkdir(filepath.Join(dir, "disk2"), 0o700))
+			for link, target := range c.links {
+				err = errors.Join(err, os.Symlink(target, filepath.Join(dir, link)))
+			}
+			if err != nil {
+				t.Fatal(err)
+			}
+			s := open(t, dir)
+			id := blob.ID{0xaa, 1}
+			if _, err := s.Put(t.Context(), id, strings.NewReader("text")); err != nil {
+				t.Fatal(err)
+			}
+
+			want := id.String()
+			if c.refused {
+				want = "aa and bb lead to the same directory"
+			}
+			var got []string
+			for info, err := range s.List(t.Context()) {
+				got = append(got, fmt.Sprint(info.ID, err))
+			}
+			if len(got) != 1 || !strings.Contains(got[0], want) {
+				t.Errorf("listed %q, want only %q", got, want)
+			}
+			if text := get(t, s, id); string(text) != "text" {
+				t.Errorf("read %q", text)
+			}
+		})
 	}
 }
