@@ -78,7 +78,27 @@ func damagedBodies(ctx context.Context, c *sqlite3.Conn, codec *incoming.Codec) 
 		}
 		return err
 	})
-	return damage, err
+	if err != nil {
+		return damage, err
+	}
+	return damage, addBrokenReferences(c, damage)
+}
+
+// addBrokenReferences adds the bodies that have lost their message, or else those that are missing. A
+// message with a wrong body number is both, but only one loss.
+func addBrokenReferences(c *sqlite3.Conn, damage *mailstore.Damage) error {
+	detached, err := detachedBodies(c)
+	for _, body := range detached {
+		damage.Add(bodyName(body) + " has lost its message")
+	}
+	if err != nil || len(detached) > 0 {
+		return err
+	}
+	const missing = `SELECT DISTINCT body FROM messages WHERE body NOT IN (SELECT body FROM contents)`
+	return rows(c, missing, func(r *sqlite3.Stmt) error {
+		damage.Add(bodyName(r.Int(0)) + " is missing")
+		return nil
+	})
 }
 
 // checkSnapshot returns an error if the structure of the store's database is damaged. Damaged

@@ -2,8 +2,10 @@ package sqlite
 
 import (
 	"os"
+	"path/filepath"
 	"slices"
 	"testing"
+	"time"
 
 	"github.com/starling-mail/starling/mailbox"
 	"github.com/starling-mail/starling/mailstore"
@@ -124,18 +126,50 @@ func TestCheckWithDamagedPage(t *testing.T) {
 	}
 }
 
-// The blob is intact and already saved, so the backup does not read it again.
-func TestBackupOfDamagedStructure(t *testing.T) {
+// SQLite does not notice this damage. The blobs are intact and already saved, so the backup does not
+// read them again.
+func TestBackupOfDamagedRows(t *testing.T) {
 	t.Parallel()
-	folder := t.TempDir()
-	s := open(t, Options{Inline: 1000, NoMaintenance: true})
-	_, inbox := account(t, s, "ada")
-	addLarge(t, s, inbox, 1, 1)
-	_, err := s.BackUp(t.Context(), folder, 1)
-	noError(t, err)
-	noError(t, s.exec(t.Context(), "test", `UPDATE contents SET structure = substr(structure, 1, 3)`))
-	done, err := s.BackUp(t.Context(), folder, 1)
-	if err != nil || done.Missing != 1 || done.Kept != 2 || len(verify(t, folder)) == 0 {
-		t.Errorf("%+v, %v; verify: %q", done, err, verify(t, folder))
+	for name, sql := range map[string]string{
+		"structure":    `UPDATE contents SET structure = x'00' WHERE body = (SELECT min(body) FROM contents)`,
+		"unknown body": `UPDATE messages SET body = body + 256 WHERE uid = 1`,
+		"other body":   `UPDATE messages SET body = body + 1 WHERE uid = 1`,
+		"lost message": `DELETE FROM messages WHERE uid = 1`,
+		"lost content": `DELETE FROM contents WHERE body = (SELECT min(body) FROM contents)`,
+		"lost body":    `DELETE FROM bodies WHERE body = (SELECT min(body) FROM bodies)`,
+	} {
+		t.Run(name, func(t *testing.T) {
+			folder := t.TempDir()
+			s := open(t, Options{Inline: 1000, NoMaintenance: true})
+			_, inbox := account(t, s, "ada")
+			addLarge(t, s, inbox, 1, 2)
+			_, err := s.BackUp(t.Context(), folder, 1)
+			noError(t, err)
+			spoil(t, s, sql)
+			done, err := s.BackUp(t.Context(), folder, 1)
+			if err != nil || done.Missing != 1 || done.Kept != 2 || len(verify(t, folder)) == 0 {
+				t.Errorf("%+v, %v; verify: %q", done, err, verify(t, folder))
+			}
+		})
+	}
+}
+
+// A copy of a data directory has no checksums. It is restored, because most of it can be salvaged.
+func TestRestoreOfDamagedDataDirectory(t *testing.T) {
+	t.Parallel()
+	for _, table := range []string{"users", "feed", "entries"} {
+		t.Run(table, func(t *testing.T) {
+			s := open(t, Options{NoMaintenance: true})
+			account(t, s, "ada")
+			zeroRootPage(t, s, table)
+			dir := t.TempDir()
+			_, err := backups(t, s.o.Dir).Restore(t.Context(), time.Time{}, dir)
+			if mailbox.KindOf(err) != mailbox.Corrupt {
+				t.Errorf("restore: %v", err)
+			}
+			if !exists(filepath.Join(dir, databaseName)) {
+				t.Error("nothing is restored")
+			}
+		})
 	}
 }

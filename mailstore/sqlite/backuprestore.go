@@ -63,6 +63,9 @@ func (f *Backups) Restore(ctx context.Context, at time.Time, dir string) (time.T
 		damage, err = f.restoreBodies(ctx, file.Name(), files)
 		return err
 	})
+	if err == nil && f.db == nil {
+		err = checkRestored(ctx, dir)
+	}
 	switch {
 	case err != nil:
 		return e.Time, failure(opRestore, err)
@@ -74,6 +77,19 @@ func (f *Backups) Restore(ctx context.Context, at time.Time, dir string) (time.T
 		return e.Time, damage
 	}
 	return e.Time, nil
+}
+
+// checkRestored returns an error if the structure of a restored database is damaged. A copy of a data
+// folder has no checksums that would show it.
+func checkRestored(ctx context.Context, dir string) error {
+	return withDatabase(ctx, filepath.Join(dir, databaseName), func(c *sqlite3.Conn) error {
+		fault, err := structuralDamage(c)
+		if fault != "" {
+			text := "the copy is in " + dir + ", but its database is damaged (docs/guides/damaged-store.md): " + fault
+			return refuse(mailbox.Corrupt, opRestore, text)
+		}
+		return err
+	})
 }
 
 // at returns the last backup that was made at the given time or before it.

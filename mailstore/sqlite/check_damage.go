@@ -49,22 +49,35 @@ func (c *checker) logs() error {
 	return nil
 }
 
-// references ends a repair if a body has no message while a message is missing, or has a wrong
-// body. SQLite does not notice such damage, and the body may be the last copy of that message.
+// detachedBodies returns the bodies without a message, if a message is missing or has a wrong body.
+// SQLite does not notice such damage, and one of the bodies may be the last copy of that message.
+func detachedBodies(c *sqlite3.Conn) ([]int64, error) {
+	const unowned = `SELECT body FROM contents WHERE body NOT IN (SELECT body FROM messages)`
+	bodies, err := collect(c, unowned, firstInt)
+	if err != nil || len(bodies) == 0 {
+		return nil, err
+	}
+	const wrongMessages = `SELECT 1
+		WHERE EXISTS (SELECT 1 FROM messages WHERE body NOT IN (SELECT body FROM contents))
+			OR EXISTS (SELECT 1 FROM mailboxes b
+				WHERE b.messages > (SELECT count(*) FROM messages m WHERE m.box = b.box))
+			OR EXISTS (SELECT 1 FROM messages m GROUP BY m.body
+				HAVING count(*) > coalesce((SELECT owners FROM shared s WHERE s.body = m.body), 1))`
+	damaged, err := hasRow(c, wrongMessages)
+	if err != nil || !damaged {
+		return nil, err
+	}
+	return bodies, nil
+}
+
+// references ends a repair that would delete detachedBodies.
 func (c *checker) references() error {
 	if !c.repair {
 		return nil
 	}
-	const query = `SELECT 1 WHERE CASE
-		WHEN EXISTS (SELECT 1 FROM contents WHERE body NOT IN (SELECT body FROM messages))
-		THEN EXISTS (SELECT 1 FROM messages WHERE body NOT IN (SELECT body FROM contents))
-			OR EXISTS (SELECT 1 FROM mailboxes b
-				WHERE b.messages > (SELECT count(*) FROM messages m WHERE m.box = b.box))
-			OR EXISTS (SELECT 1 FROM messages m GROUP BY m.body
-				HAVING count(*) > coalesce((SELECT owners FROM shared s WHERE s.body = m.body), 1))
-		END`
-	return c.rows(query, func(*sqlite3.Stmt) error {
+	detached, err := readOne(c.ctx, c.s, opCheck, detachedBodies)
+	if len(detached) > 0 {
 		c.foundDamage("messages have lost their bodies, which are still there: nothing is repaired")
-		return nil
-	})
+	}
+	return err
 }
