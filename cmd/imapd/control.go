@@ -43,8 +43,23 @@ func (a *app) control() (*control, error) {
 		stop()
 		return nil, err
 	}
+	a.warnIfSilent(ctx, s, silenceWarning)
 	a.opened = &control{s, ctx, stop}
 	return a.opened, nil
+}
+
+// silenceWarning is the time after which a command says that the server has not answered.
+const silenceWarning = 10 * time.Second
+
+// warnIfSilent warns of a server that does not answer a trivial request. The commands themselves have
+// no time limit, because some of them take hours.
+func (a *app) warnIfSilent(ctx context.Context, s *admin.Service, limit time.Duration) {
+	ctx, cancel := context.WithTimeout(ctx, limit)
+	defer cancel()
+	_, err := admin.Do(ctx, s, admin.DrainDefaults{})
+	if errors.Is(err, context.DeadlineExceeded) {
+		fmt.Fprintf(a.stderr, "imapd: warning: %v\nThe command keeps waiting.\n", noAnswerError(limit))
+	}
 }
 
 // dialDespite connects to the running server although the configuration has faults: operators edit it

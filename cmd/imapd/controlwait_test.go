@@ -2,6 +2,9 @@ package main
 
 import (
 	"io"
+	"net/http"
+	"net/http/httptest"
+	"path/filepath"
 	"strings"
 	"testing"
 	"testing/synctest"
@@ -9,6 +12,7 @@ import (
 
 	"github.com/rs/zerolog"
 
+	"github.com/starling-mail/starling/admin"
 	"github.com/starling-mail/starling/config"
 	"github.com/starling-mail/starling/internal/node"
 )
@@ -62,4 +66,36 @@ func TestServeDuringSubcommand(t *testing.T) {
 	}
 	p.await("serving")
 	p.stop()
+}
+
+// TestSilentServer: the kernel accepts connections for a suspended process. Any answer shows that the
+// server runs, also an older version's refusal.
+func TestSilentServer(t *testing.T) {
+	socket := filepath.Join(t.TempDir(), "s")
+	ln, err := admin.Listen(socket)
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer ln.Close()
+	client, err := admin.Dial(t.Context(), socket)
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer client.Close()
+	var warnings strings.Builder
+	a := &app{stderr: &warnings}
+
+	a.warnIfSilent(t.Context(), client.Service, time.Millisecond)
+	if !strings.Contains(warnings.String(), "has not answered") {
+		t.Errorf("suspended server: %q", &warnings)
+	}
+
+	warnings.Reset()
+	server := &httptest.Server{Listener: ln, Config: &http.Server{Handler: http.NotFoundHandler()}}
+	server.Start()
+	defer server.Close()
+	a.warnIfSilent(t.Context(), client.Service, time.Minute)
+	if warnings.Len() > 0 {
+		t.Errorf("running server: %q", &warnings)
+	}
 }

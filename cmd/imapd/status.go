@@ -92,10 +92,14 @@ func (a *app) askStatus() (status.Summary, error) {
 	defer server.Close()
 	summary, err := admin.Do(ctx, server, admin.GetStatus{})
 	if errors.Is(err, context.DeadlineExceeded) {
-		err = fmt.Errorf("the server has not answered within %v: it is hung or overloaded, or at its limit of open files. See %s", statusTimeout, noServerDocs)
-		return summary, serverDownError{err}
+		return summary, serverDownError{noAnswerError(statusTimeout)}
 	}
 	return summary, err
+}
+
+func noAnswerError(waited time.Duration) error {
+	const text = "the server has not answered within %v: it is hung or overloaded, or at its limit of open files. See %s"
+	return fmt.Errorf(text, waited, noServerDocs)
 }
 
 // dialServer connects to the running server. Unlike app.control, it never opens the store.

@@ -50,13 +50,14 @@ func (a *app) upstreamList() *cobra.Command {
 		Short: "List the backends with their users",
 		Long:  "List the backends with their users. A user counts once for each node on which the user has clients.",
 		Args:  noArguments,
-		RunE:  func(*cobra.Command, []string) error { return showOne(a, admin.ListServers{}, showServers) },
+		RunE:  func(*cobra.Command, []string) error { return showOne(a, admin.ListServers{}, a.showServers) },
 	})
 }
 
 func orDash(list []string) string { return cmp.Or(strings.Join(list, " "), "-") }
 
-func showServers(out io.Writer, s admin.Servers) error {
+func (a *app) showServers(out io.Writer, s admin.Servers) error {
+	writeUncounted(a.stderr, s) // scripts read the table
 	const header = "BACKEND\tSTATE\tWEIGHT\tUSERS\tUNREACHABLE FROM\tPROBLEMS"
 	return writeTable(out, s.Servers, header, func(u admin.UpstreamServer) []any {
 		weight := "-"
@@ -65,6 +66,13 @@ func showServers(out io.Writer, s admin.Servers) error {
 		}
 		return []any{u.Upstream + "/" + u.Address, u.State, weight, u.Users, orDash(u.Failing), summarizeProblems(u)}
 	})
+}
+
+// writeUncounted names the nodes whose users are missing from the numbers.
+func writeUncounted(out io.Writer, s admin.Servers) {
+	if len(s.Unanswered) > 0 {
+		fmt.Fprintf(out, "not counted, because they did not answer: %s\n", strings.Join(s.Unanswered, " "))
+	}
 }
 
 // summarizeProblems names each problem of a server once, however many nodes have it.
@@ -115,9 +123,7 @@ func showUpstreamStatus(out io.Writer, s admin.Servers) error {
 	for _, warning := range warnings {
 		fmt.Fprintln(out, "warning:", warning)
 	}
-	if len(s.Unanswered) > 0 {
-		fmt.Fprintf(out, "not counted, because they did not answer: %s\n", strings.Join(s.Unanswered, " "))
-	}
+	writeUncounted(out, s)
 	if len(faults) > 0 {
 		return errors.New(strings.Join(faults, "; "))
 	}

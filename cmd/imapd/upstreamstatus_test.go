@@ -2,6 +2,7 @@ package main
 
 import (
 	"fmt"
+	"io"
 	"strings"
 	"testing"
 
@@ -33,6 +34,17 @@ func TestUpstreamStatusOfServices(t *testing.T) {
 		err := showUpstreamStatus(&out, admin.Servers{Servers: []admin.UpstreamServer{test.a, test.b}})
 		if out.String() != "0 users on 2 backends\n"+test.warning || fmt.Sprint(err) != test.fault {
 			t.Errorf("%+v and %+v: %q, %v", test.a, test.b, &out, err)
+		}
+	}
+}
+
+func TestUpstreamListNamesSilentNodes(t *testing.T) {
+	for silent, want := range map[string]string{"": "", "n2 n3": "not counted, because they did not answer: n2 n3\n"} {
+		var warnings strings.Builder
+		a := &app{stderr: &warnings}
+		err := a.showServers(io.Discard, admin.Servers{Unanswered: strings.Fields(silent)})
+		if err != nil || warnings.String() != want {
+			t.Errorf("without %q: %q, %v", silent, &warnings, err)
 		}
 	}
 }

@@ -14,7 +14,7 @@ func TestReadableKeyFiles(t *testing.T) {
 	c.Proxy.OAuthKeyFile = s.path("oauth.key")
 	for _, name := range []string{"cluster.keys", "oauth.key"} {
 		s.write(name, "")
-		for mode, want := range map[fs.FileMode]bool{0o600: false, 0o640: false, 0o644: true} {
+		for mode, want := range map[fs.FileMode]bool{0o600: false, 0o640: false, 0o660: false, 0o644: true, 0o602: true} {
 			s.must(os.Chmod(s.path(name), mode))
 			warnings := strings.Join(Warnings(c, ""), "\n")
 			if got := strings.Contains(warnings, name+": every user"); got != want {

@@ -155,7 +155,7 @@ var classes = []class{{
 }, {
 	kind: NodeAlone, severity: Critical, section: "a-node-is-missing",
 	impact: "Its clients see changes from other nodes with a delay.",
-	remedy: "Start the other nodes. If they are running, check port 7946 (TCP and UDP) and the cluster key.",
+	remedy: "Start the other nodes. If they are running, check the gossip port (7946 by default, TCP and UDP) and the cluster key.",
 }, {
 	kind: BackupDamaged, severity: Critical, section: "a-backup-is-old-or-damaged",
 	impact: "Mail may be missing after a restore.",
