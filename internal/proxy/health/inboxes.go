@@ -5,10 +5,11 @@ import (
 	"time"
 )
 
-// An inbox has the last two values of UIDVALIDITY that an account's INBOX has had.
+// An inbox has the UIDVALIDITY of an account's INBOX.
 type inbox struct {
-	server            *Server
-	current, previous uint32
+	server   *Server
+	current  uint32
+	replaced uint32 // of the INBOX that the current one has replaced, or 0
 }
 
 var errInboxReplaced = errors.New("INBOX has a new UIDVALIDITY")
@@ -20,15 +21,26 @@ func (s *Server) OpenedInbox(account string, validity uint32) {
 	m.mu.Lock()
 	defer m.mu.Unlock()
 	hadEarlier := s.compareInbox(account, validity)
-	// Most servers use the time of the creation. So the other nodes need not be asked about each INBOX.
-	looksNew := time.Since(time.Unix(int64(validity), 0)).Abs() < newInboxAge
-	if !hadEarlier && looksNew {
+	if !hadEarlier && looksNew(validity) { // the other nodes need not be asked about each INBOX
 		*s.newInboxes.Limited(account, maxFailures) = newInbox{validity, time.Now()}
 		m.lastFailure = time.Now()
 	}
 }
 
 const newInboxAge = 24 * time.Hour
+
+// looksNew reports whether a UIDVALIDITY is a recent time. Most servers use the time of the creation.
+func looksNew(validity uint32) bool {
+	return time.Since(time.Unix(int64(validity), 0)).Abs() < newInboxAge
+}
+
+// isNewer reports whether an INBOX was created after another one. UIDVALIDITY should grow (RFC 9051
+// §2.3.1.1), but a server without its storage cannot know the old value. That value can be ahead of the
+// clock after an import, or if Dovecot has created many mailboxes at once.
+func isNewer(validity, other uint32) bool {
+	otherIsAhead := int64(other) > time.Now().Unix()
+	return validity > other || otherIsAhead && looksNew(validity)
+}
 
 // A newInbox is a recently created INBOX of an account that this node has not seen before.
 type newInbox struct {
@@ -56,13 +68,13 @@ func (s *Server) compareInbox(account string, validity uint32) (hadEarlier bool)
 		return true
 	}
 	known.current = validity
-	known.previous = before.current
+	known.replaced = 0
 	switch {
 	case !s.sharesStorage(before.server): // the first one, or a migration
-		known.previous = 0
-	case validity == before.previous && validity < before.current:
+	case validity == before.replaced:
 		s.performed(Commands, KeepInbox, account, OK)
-	case validity > before.current: // RFC 9051 §2.3.1.1
+	case isNewer(validity, before.current):
+		known.replaced = before.current
 		s.report(InboxReplaced, account, errInboxReplaced)
 		s.performed(Commands, KeepInbox, account, Failed)
 	}

@@ -65,6 +65,37 @@ func TestReplacedInboxes(t *testing.T) {
 	})
 }
 
+// TestLowerValidity: a lower UIDVALIDITY means a new INBOX only if the old value was no time of creation.
+func TestLowerValidity(t *testing.T) {
+	const year = 365 * 24 * time.Hour
+	for name, c := range map[string]struct {
+		before, after time.Duration // from now
+		replaced      bool
+	}{
+		"created in bulk":                     {before: time.Minute, replaced: true},
+		"imported":                            {before: 50 * year, replaced: true},
+		"node started during the outage":      {before: -time.Minute, after: -time.Hour},
+		"likewise, with a fast backend clock": {before: time.Minute, after: -year},
+	} {
+		t.Run(name, func(t *testing.T) {
+			withPool(t, func(t *testing.T, a, _ *Server) {
+				now := time.Now()
+				open := func(offset time.Duration, want bool) {
+					t.Helper()
+					elapse(time.Second)
+					for _, account := range []string{"ada", "bob", "cat"} {
+						a.OpenedInbox(account, uint32(now.Add(offset).Unix()))
+					}
+					expectIncident(t, a, InboxReplaced, want)
+				}
+				open(c.before, false)
+				open(c.after, c.replaced)
+				open(c.before, !c.replaced)
+			})
+		})
+	}
+}
+
 // TestReplacedInboxesThroughAnotherNode: only the node that is asked knows the old mailboxes.
 func TestReplacedInboxesThroughAnotherNode(t *testing.T) {
 	withPool(t, func(t *testing.T, a, _ *Server) {
