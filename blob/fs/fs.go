@@ -276,7 +276,8 @@ func (s *Store) checkDistinct(shards []string) error {
 		}
 		for _, other := range seen {
 			if os.SameFile(info, other) {
-				const text = "the subdirectories %s and %s lead to the same directory: give each its own copy of it"
+				const text = "the subdirectories %s and %s lead to the same directory: " +
+					"replace each such link by a copy with hard links (cp -al)"
 				return fmt.Errorf(text, other.Name(), name)
 			}
 		}

@@ -213,6 +213,8 @@ func (a *app) tellChecked(ctx context.Context, check backupCheck) {
 		return
 	}
 	defer client.Close()
+	ctx, cancel := context.WithTimeoutCause(ctx, statusTimeout, noAnswerError(statusTimeout)) // the directory is locked
+	defer cancel()
 	if err := client.BackupChecked(ctx, folder, check.damaged); err != nil {
 		fmt.Fprintf(a.stderr, "the server's metrics do not have this result: %v\n", err)
 	}
@@ -230,7 +232,7 @@ and certificates, are not in the backup: copy them too (docs/guides/backup.md).
 To restore only messages or a removed user, use "imapd mail restore --from DIR" or "imapd user
 restore --from DIR". The server then keeps running.
 
-Exit codes: 0 success; 1 failure; 2 wrong usage; 3 everything is restored except large messages
+Exit codes: 0 success; 1 failure; 2 wrong usage; 3 everything is restored except messages
 that are missing or damaged in the backup (the command lists them), or the last changes of a
 copy without its mail.db-wal.`,
 		Example: `  imapd backup restore /backup/mail /var/lib/imapd-restored

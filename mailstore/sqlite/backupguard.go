@@ -61,9 +61,13 @@ func structuralDamage(c *sqlite3.Conn) (string, error) {
 // damagedBodies verifies the messages that a database has in its own file, and names the damaged ones.
 // Of a message in a blob, the database has only the structure.
 func damagedBodies(ctx context.Context, c *sqlite3.Conn, codec *incoming.Codec) (*mailstore.Damage, error) {
+	damage := new(mailstore.Damage)
+	return damage, addDamagedBodies(ctx, c, codec, damage)
+}
+
+func addDamagedBodies(ctx context.Context, c *sqlite3.Conn, codec *incoming.Codec, damage *mailstore.Damage) error {
 	const query = `SELECT c.body, c.email_id, c.structure, ` + bodyColumns + `, b.blob IS NULL
 		FROM contents c` + bodyJoins
-	damage := new(mailstore.Damage)
 	err := rows(c, query, func(r *sqlite3.Stmt) error {
 		body := incoming.Stored{
 			EmailID:   r.Bytes(1),
@@ -79,9 +83,9 @@ func damagedBodies(ctx context.Context, c *sqlite3.Conn, codec *incoming.Codec) 
 		return err
 	})
 	if err != nil {
-		return damage, err
+		return err
 	}
-	return damage, addBrokenReferences(c, damage)
+	return addBrokenReferences(c, damage)
 }
 
 // addBrokenReferences adds the bodies that have lost their message, or else those that are missing. A

@@ -1,6 +1,7 @@
 package sqlite
 
 import (
+	"errors"
 	"os"
 	"path/filepath"
 	"slices"
@@ -149,6 +150,14 @@ func TestBackupOfDamagedRows(t *testing.T) {
 			done, err := s.BackUp(t.Context(), folder, 1)
 			if err != nil || done.Missing != 1 || done.Kept != 2 || len(verify(t, folder)) == 0 {
 				t.Errorf("%+v, %v; verify: %q", done, err, verify(t, folder))
+			}
+
+			noError(t, s.Close())
+			for _, source := range []string{folder, s.o.Dir} {
+				_, err := backups(t, source).Restore(t.Context(), time.Time{}, t.TempDir())
+				if damage, ok := errors.AsType[*mailstore.Damage](err); !ok || damage.Count() != 1 {
+					t.Errorf("restore from %s: %v", source, err)
+				}
 			}
 		})
 	}

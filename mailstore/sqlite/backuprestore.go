@@ -34,7 +34,7 @@ const opRestore = "restore backup"
 // Clients have already seen newer UIDs and ModSeqs than those in the backup. When a store opens the
 // data folder, it continues with numbers far ahead, see jump.
 //
-// If large messages are missing or damaged in the backup, Restore restores everything else, and the
+// If messages are missing or damaged in the backup, Restore restores everything else, and the
 // error is a *mailstore.Damage. So it does for a copy of a data folder without its last commits; then
 // the error wraps cleanup.ErrLostLog.
 func (f *Backups) Restore(ctx context.Context, at time.Time, dir string) (time.Time, error) {
@@ -49,7 +49,7 @@ func (f *Backups) Restore(ctx context.Context, at time.Time, dir string) (time.T
 	if err != nil {
 		return time.Time{}, failure(opRestore, err)
 	}
-	var damage *mailstore.Damage
+	damage := new(mailstore.Damage)
 	lost := false
 	err = atomicfile.Fill(filepath.Join(dir, databaseName), func(file *os.File) (err error) {
 		if f.db == nil {
@@ -60,35 +60,51 @@ func (f *Backups) Restore(ctx context.Context, at time.Time, dir string) (time.T
 		if err != nil {
 			return err
 		}
-		damage, err = f.restoreBodies(ctx, file.Name(), files)
-		return err
+		return f.restoreBodies(ctx, file.Name(), files, damage)
 	})
-	if err == nil && f.db == nil {
-		err = checkRestored(ctx, dir)
+	if err == nil {
+		err = f.checkRestored(ctx, dir, damage)
 	}
 	switch {
 	case err != nil:
 		return e.Time, failure(opRestore, err)
-	case lost && damage != nil:
+	case lost && damage.Count() > 0:
 		return e.Time, errors.Join(cleanup.ErrLostLog, damage)
 	case lost:
 		return e.Time, cleanup.ErrLostLog
-	case damage != nil:
+	case damage.Count() > 0:
 		return e.Time, damage
 	}
 	return e.Time, nil
 }
 
-// checkRestored returns an error if the structure of a restored database is damaged. A copy of a data
-// folder has no checksums that would show it.
-func checkRestored(ctx context.Context, dir string) error {
-	return withDatabase(ctx, filepath.Join(dir, databaseName), func(c *sqlite3.Conn) error {
-		fault, err := structuralDamage(c)
-		if fault != "" {
-			text := "the copy is in " + dir + ", but its database is damaged (docs/guides/damaged-store.md): " + fault
-			return refuse(mailbox.Corrupt, opRestore, text)
-		}
+// checkRestored adds the damaged messages of a restored database to damage. The store may have had them
+// when it was saved. Damaged pages are an error.
+func (f *Backups) checkRestored(ctx context.Context, dir string, damage *mailstore.Damage) error {
+	codec, err := incoming.NewCodec(false)
+	if err != nil {
 		return err
+	}
+	defer codec.Close()
+	return withDatabase(ctx, filepath.Join(dir, databaseName), func(c *sqlite3.Conn) error {
+		if f.db == nil { // a copy of a data folder has no checksums
+			fault, err := structuralDamage(c)
+			if err != nil {
+				return err
+			}
+			if fault != "" {
+				text := "the copy is in " + dir + ", but its database is damaged (docs/guides/damaged-store.md): " + fault
+				return refuse(mailbox.Corrupt, opRestore, text)
+			}
+		}
+		hasPacked, err := hasRow(c, `SELECT 1 FROM sqlite_schema WHERE name = 'packed'`)
+		if err != nil {
+			return err
+		}
+		if !hasPacked { // the bodies of such an old store are readable only after its migration
+			return addBrokenReferences(c, damage)
+		}
+		return addDamagedBodies(ctx, c, codec, damage)
 	})
 }
 
@@ -138,30 +154,25 @@ func (f *Backups) writeDatabase(ctx context.Context, e backupEntry, file *os.Fil
 	return err
 }
 
-// restoreBodies copies the bodies of a restored database. The result is nil if all are intact.
-func (f *Backups) restoreBodies(ctx context.Context, database string, files blobfs.Files) (_ *mailstore.Damage, err error) {
+// restoreBodies copies the bodies of a restored database, and adds the faulty ones to damage.
+func (f *Backups) restoreBodies(ctx context.Context, database string, files blobfs.Files, damage *mailstore.Damage) (err error) {
 	const together = 16 // each copy waits for the disk
 	var copier blobCopier
 	if copier.from, err = f.readBodies(); err != nil {
-		return nil, err
+		return err
 	}
 	if copier.to, err = blobfs.Open(files); err != nil {
-		return nil, err
+		return err
 	}
 	if copier.codec, err = incoming.NewCodec(false); err != nil {
-		return nil, err
+		return err
 	}
 	defer copier.codec.Close()
 	c, err := sqlite3.Open(database, vfsUnlocked)
 	if err != nil {
-		return nil, err
+		return err
 	}
 	defer func() { err = errors.Join(err, c.Close()) }()
-
-	damage, err := f.unindexedDamage(ctx, copier.codec)
-	if err != nil {
-		return nil, err
-	}
 
 	var mu sync.Mutex // guards faults
 	faults := make(map[blob.ID]string)
@@ -180,12 +191,13 @@ func (f *Backups) restoreBodies(ctx context.Context, database string, files blob
 		return ctx.Err()
 	})
 	if err := work.Wait(); err != nil { // also the reason for listErr
-		return nil, err
+		return err
 	}
 	if listErr != nil || len(faults) == 0 {
-		return damage, listErr
+		return listErr
 	}
-	return describeDamage(c, faults, damage), nil
+	describeDamage(c, faults, damage)
+	return nil
 }
 
 // readBodies opens the bodies of the folder for reading.

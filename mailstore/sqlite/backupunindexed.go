@@ -1,7 +1,6 @@
 package sqlite
 
 import (
-	"context"
 	"encoding/binary"
 	"errors"
 	"os"
@@ -9,8 +8,6 @@ import (
 	"time"
 
 	"github.com/starling-mail/starling/mailbox"
-	"github.com/starling-mail/starling/mailstore"
-	"github.com/starling-mail/starling/mailstore/incoming"
 )
 
 // The newest backup in a folder needs only the database and the bodies. So it can be restored if the
@@ -61,16 +58,4 @@ func (f *Backups) checkUnindexed() error {
 		return refuse(mailbox.Corrupt, opRestore, f.databasePath()+" is damaged: "+fault)
 	}
 	return err
-}
-
-// unindexedDamage returns the damaged messages in the database of a folder without an index, or nil.
-func (f *Backups) unindexedDamage(ctx context.Context, codec *incoming.Codec) (*mailstore.Damage, error) {
-	if !f.lacksIndex {
-		return nil, nil
-	}
-	damage, err := damagedBodies(ctx, f.db, codec)
-	if err != nil || damage.Count() == 0 {
-		return nil, err
-	}
-	return damage, nil
 }

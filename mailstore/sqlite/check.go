@@ -56,8 +56,8 @@ func (s *Store) Check(ctx context.Context, o mailstore.CheckOptions, report func
 		}
 	}
 	// The steps have read the open files, which may no longer be those in the data folder.
-	if err := s.checkFiles(); err != nil {
-		return unavailable(opCheck, err)
+	if fault := s.checkFiles(); fault != nil {
+		report(mailstore.Finding{What: fault.Error()})
 	}
 	return nil
 }

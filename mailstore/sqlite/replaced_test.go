@@ -1,8 +1,10 @@
 package sqlite
 
 import (
+	"fmt"
 	"os"
 	"path/filepath"
+	"strings"
 	"testing"
 
 	"github.com/starling-mail/starling/mailbox"
@@ -52,8 +54,8 @@ func TestReplacedFiles(t *testing.T) {
 			if mailbox.KindOf(err) != mailbox.Unavailable || s.Ready(t.Context()) == nil {
 				t.Errorf("append: %v; ready: %v", err, s.Ready(t.Context()))
 			}
-			if err := s.Check(t.Context(), mailstore.CheckOptions{}, func(mailstore.Finding) {}); err == nil {
-				t.Error("the check has not noticed it")
+			if found := fmt.Sprint(check(t, s, false)); !strings.Contains(found, "while the store was open") {
+				t.Errorf("the check has not noticed it: %s", found)
 			}
 			noError(t, s.Close())
 
