@@ -15,7 +15,7 @@ import (
 type Files interface {
 	Mkdir(name string) error
 	Create(name string) (File, error) // creates a new file for writing
-	Open(name string) (File, error)   // for reading; also a folder
+	Open(name string) (File, error)   // for reading
 	Rename(from, to string) error
 	Remove(name string) error
 	SyncDir(name string) error // makes a folder's entries durable

@@ -268,11 +268,12 @@ func (s *Store) checkDistinct(shards []string) error {
 	var seen []fs.FileInfo
 	for _, name := range shards {
 		info, err := statOnDisk(s.files, name)
-		if errors.Is(err, fs.ErrNotExist) || errors.Is(err, errors.ErrUnsupported) {
-			continue
-		}
-		if err != nil {
+		isTemporary := mailbox.KindOf(failure(opOpen, err)) == mailbox.Unavailable
+		if isTemporary {
 			return err
+		}
+		if err != nil { // Files need not open folders, and ReadDir reports lasting faults
+			continue
 		}
 		for _, other := range seen {
 			if os.SameFile(info, other) {

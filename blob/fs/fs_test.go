@@ -10,6 +10,7 @@ import (
 	"path/filepath"
 	"strings"
 	"sync"
+	"syscall"
 	"testing"
 	"testing/iotest"
 	"time"
@@ -327,5 +328,35 @@ func TestListLinkedFolders(t *testing.T) {
 				t.Errorf("read %q", text)
 			}
 		})
+	}
+}
+
+type failingOpen struct {
+	fs.Files
+	err error
+}
+
+func (f failingOpen) Open(string) (fs.File, error) { return nil, f.err }
+
+// Files need not open folders. But a temporary failure must not skip the comparison of the folders.
+func TestListWithoutOpeningFolders(t *testing.T) {
+	dir := t.TempDir()
+	put(t, open(t, dir), []byte("text"))
+	files, err := fs.OS(dir)
+	if err != nil {
+		t.Fatal(err)
+	}
+	for openErr, want := range map[error]error{syscall.EISDIR: nil, os.ErrNotExist: nil, syscall.EMFILE: syscall.EMFILE} {
+		s, err := fs.Open(failingOpen{files, openErr})
+		if err != nil {
+			t.Fatal(err)
+		}
+		var got []error
+		for _, err := range s.List(t.Context()) {
+			got = append(got, err)
+		}
+		if len(got) != 1 || !errors.Is(got[0], want) {
+			t.Errorf("after %q: %v, want %v", openErr, got, want)
+		}
 	}
 }
