@@ -79,7 +79,7 @@ func TestOpenSearch(t *testing.T) {
 	}
 	search()
 	if _, metrics := fetch(t, "http://"+monitor+"/metrics"); !strings.Contains(metrics, "starling_search_excluded_total 127\n") {
-		t.Error("the search did not use the index")
+		t.Errorf("the index did not exclude 127 messages:\n%s", metrics)
 	}
 	imapd(t, "index", "rebuild", "--all", "-c", file)
 	imapd(t, "index", "verify", "--all", "-c", file)

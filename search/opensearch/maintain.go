@@ -26,14 +26,14 @@ func (x *Index) Maintainer(rate int, report func(messages int)) *Maintainer {
 	return &Maintainer{Index: x, pace: search.NewPace(rate), report: report}
 }
 
-// Status implements search.Maintenance. The size is an estimate from the average size of a
-// document.
+// Status implements search.Maintenance. It describes the index as searches see it. The size is an
+// estimate from the average size of a document.
 func (m *Maintainer) Status(ctx context.Context, box mailbox.ID) (status search.Status, err error) {
 	now, err := m.o.Store.Index(ctx, box)
 	if err != nil {
 		return status, err
 	}
-	s, err := m.state(ctx, box)
+	s, err := m.refreshedState(ctx, box)
 	if err != nil {
 		return status, err
 	}
@@ -42,11 +42,13 @@ func (m *Maintainer) Status(ctx context.Context, box mailbox.ID) (status search.
 		return status, err
 	}
 	build := object{"term": object{"build": s.Build}}
-	status.Indexed, err = m.count(ctx, box, all(ofMailbox(box), build, object{"exists": object{"field": "uid"}}))
+	done := object{"range": object{"uid": object{"lte": s.Done}}} // messages are written before their state
+	indexed := all(ofMailbox(box), build, done)
+	status.Indexed, err = m.count(ctx, box, indexed)
 	if err != nil {
 		return status, err
 	}
-	status.Any, err = m.count(ctx, box, all(ofMailbox(box), build, object{"term": object{"any": true}}))
+	status.Any, err = m.count(ctx, box, all(indexed, object{"term": object{"any": true}}))
 	if err != nil {
 		return status, err
 	}

@@ -40,13 +40,23 @@ func (x *Index) path(what string, box mailbox.ID) string {
 	return "/" + x.name + "/" + what + "?routing=" + box.String()
 }
 
+// state returns the latest state, which writers need.
 func (x *Index) state(ctx context.Context, box mailbox.ID) (state, error) {
+	return x.readState(ctx, x.path("_doc/"+box.String(), box))
+}
+
+// refreshedState returns the state at the engine's last refresh, which searches see.
+func (x *Index) refreshedState(ctx context.Context, box mailbox.ID) (state, error) {
+	return x.readState(ctx, x.path("_doc/"+box.String(), box)+"&realtime=false")
+}
+
+func (x *Index) readState(ctx context.Context, path string) (state, error) {
 	var answer struct {
 		Found  bool
 		Source state `json:"_source"`
 		version
 	}
-	err := x.client.do(ctx, writeTimeout, http.MethodGet, x.path("_doc/"+box.String(), box), nil, &answer)
+	err := x.client.do(ctx, writeTimeout, http.MethodGet, path, nil, &answer)
 	if refused(err, http.StatusNotFound) {
 		return state{}, nil
 	}
