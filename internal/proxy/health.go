@@ -136,6 +136,8 @@ func (o *imapObserver) Completed(command string, err error) {
 
 func (o *imapObserver) OpenedInbox(validity uint32) { o.server.OpenedInbox(o.account, validity) }
 
+func (o *imapObserver) RenamedInbox() { o.server.RenamedInbox(o.account) }
+
 func (o *imapObserver) Downloaded(err error) {
 	switch {
 	case err == nil:

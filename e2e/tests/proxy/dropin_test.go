@@ -139,13 +139,41 @@ func dovecotWith(t *testing.T, settings map[string]string) dovecot.Config {
 	return dovecot.Config{Extra: settings[series]}
 }
 
+func dovecotWithMbox(t *testing.T) dovecot.Config {
+	t.Helper()
+	return dovecotWith(t, map[string]string{
+		"2.3": "mail_location = mbox:~/mail:INBOX=~/inbox",
+		"2.4": "mail_driver = mbox\nmail_path = ~/mail\nmail_inbox_path = ~/inbox",
+	})
+}
+
+// TestRenamedInboxOnMbox: Dovecot creates a new INBOX, which is no sign of lost storage.
+func TestRenamedInboxOnMbox(t *testing.T) {
+	testhost.NeedReal(t)
+	t.Parallel()
+	users := []string{"ada@example.org", "bob@example.org", "cat@example.org"}
+	for _, mode := range []string{"track", "relay"} {
+		t.Run(mode, func(t *testing.T) {
+			server := e2e.StartDovecot(t, dovecotWithMbox(t), users...)
+			proxy := dropInProxy(t, server.IMAP, map[string]any{"mode": mode})
+			for _, user := range users {
+				c := e2e.RawSession(t, proxy.IMAP, user, appendCommand("INBOX"), "SELECT INBOX", "UNSELECT")
+				c.Command(t, "RENAME inbox Old")
+				e2e.WantOutput(t, c.Answer(t, "SELECT INBOX"), "* 0 EXISTS")
+			}
+			status, _ := proxy.Run(t.Context(), "", "status") // a busy machine may cause a warning
+			e2e.WantOutput(t, status, "on 1 node")
+			if strings.Contains(status, "replaced") {
+				t.Error(status)
+			}
+		})
+	}
+}
+
 func TestProxyCreatesParentOnMbox(t *testing.T) {
 	testhost.NeedReal(t)
 	t.Parallel()
-	server := e2e.StartDovecot(t, dovecotWith(t, map[string]string{
-		"2.3": "mail_location = mbox:~/mail:INBOX=~/inbox",
-		"2.4": "mail_driver = mbox\nmail_path = ~/mail\nmail_inbox_path = ~/inbox",
-	}), e2e.User)
+	server := e2e.StartDovecot(t, dovecotWithMbox(t), e2e.User)
 	c := e2e.RawLogin(t, dropInProxy(t, server.IMAP, nil).IMAP)
 	direct := e2e.RawLogin(t, server.IMAP)
 	direct.Command(t, "CREATE Home/")

@@ -10,7 +10,11 @@ type inbox struct {
 	server   *Server
 	current  uint32
 	replaced uint32 // of the INBOX that the current one has replaced, or 0
+	seen     time.Time
 }
+
+// renamed stands for the UIDVALIDITY after a RENAME of INBOX. Some servers then create a new INBOX.
+const renamed uint32 = 0
 
 var errInboxReplaced = errors.New("INBOX has a new UIDVALIDITY")
 
@@ -20,11 +24,24 @@ func (s *Server) OpenedInbox(account string, validity uint32) {
 	m := s.monitor
 	m.mu.Lock()
 	defer m.mu.Unlock()
-	hadEarlier := s.compareInbox(account, validity)
+	hadEarlier := s.compareInbox(account, validity, time.Now())
 	if !hadEarlier && looksNew(validity) { // the other nodes need not be asked about each INBOX
-		*s.newInboxes.Limited(account, maxFailures) = newInbox{validity, time.Now()}
-		m.lastFailure = time.Now()
+		s.announceInbox(account, validity)
 	}
+}
+
+// RenamedInbox reports that an account has renamed its INBOX, so that a new one is no incident.
+func (s *Server) RenamedInbox(account string) {
+	s.monitor.mu.Lock()
+	defer s.monitor.mu.Unlock()
+	s.compareInbox(account, renamed, time.Now())
+	s.announceInbox(account, renamed)
+}
+
+// announceInbox adds an INBOX to the next questions for the other nodes. monitor.mu is held.
+func (s *Server) announceInbox(account string, validity uint32) {
+	*s.newInboxes.Limited(account, maxFailures) = newInbox{validity, time.Now()}
+	s.monitor.lastFailure = time.Now()
 }
 
 const newInboxAge = 24 * time.Hour
@@ -42,28 +59,42 @@ func isNewer(validity, other uint32) bool {
 	return validity > other || otherIsAhead && looksNew(validity)
 }
 
-// A newInbox is a recently created INBOX of an account that this node has not seen before.
+// A newInbox is a renamed INBOX, or a recently created one of an account that this node has not seen before.
 type newInbox struct {
 	validity uint32
 	opened   time.Time
 }
 
+// An InboxReport tells another node of a newInbox.
+type InboxReport struct {
+	Validity uint32        `json:"validity"` // 0 after a RENAME
+	Age      time.Duration `json:"age"`
+}
+
 // newInboxesAfter returns Question.Inboxes. monitor.mu is held.
-func (s *Server) newInboxesAfter(after time.Time) map[string]uint32 {
-	inboxes := make(map[string]uint32)
+func (s *Server) newInboxesAfter(after time.Time) map[string]InboxReport {
+	inboxes := make(map[string]InboxReport)
 	for account, inbox := range s.newInboxes.All() {
 		if inbox.opened.After(after) {
-			inboxes[account] = inbox.validity
+			inboxes[account] = InboxReport{inbox.validity, time.Since(inbox.opened)}
 		}
 	}
 	return inboxes
 }
 
 // compareInbox judges and keeps a UIDVALIDITY, and reports whether one was known. monitor.mu is held.
-func (s *Server) compareInbox(account string, validity uint32) (hadEarlier bool) {
+func (s *Server) compareInbox(account string, validity uint32, seen time.Time) (hadEarlier bool) {
+	if validity == renamed { // another session may have opened the new INBOX already
+		delete(s.incidents[InboxReplaced], account)
+		s.endOwnFailure(account, KeepInbox)
+	}
 	known := &s.monitor.worked.Limited(workedKey{s.key.upstream, account}, maxWorked).inbox
 	before := *known
+	if seen.Before(before.seen) { // a late or repeated report of another node
+		return true
+	}
 	known.server = s
+	known.seen = seen
 	if validity == before.current {
 		return true
 	}
@@ -71,6 +102,7 @@ func (s *Server) compareInbox(account string, validity uint32) (hadEarlier bool)
 	known.replaced = 0
 	switch {
 	case !s.sharesStorage(before.server): // the first one, or a migration
+	case validity == renamed, before.current == renamed:
 	case validity == before.replaced:
 		s.performed(Commands, KeepInbox, account, OK)
 	case isNewer(validity, before.current):

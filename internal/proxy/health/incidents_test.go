@@ -2,6 +2,7 @@ package health
 
 import (
 	"fmt"
+	"strings"
 	"testing"
 	"time"
 )
@@ -110,4 +111,65 @@ func TestReplacedInboxesThroughAnotherNode(t *testing.T) {
 		}
 		expectIncident(t, a, InboxReplaced, true)
 	})
+}
+
+// TestInboxesOnTwoNodes: neither a RENAME nor the order in which nodes learn of a change misleads them.
+func TestInboxesOnTwoNodes(t *testing.T) {
+	for steps, want := range map[string]bool{
+		"p opens, p renames, p opens":                              false,
+		"p renames, p opens, q opens, loss, p opens, q opens":      true,
+		"q opens, p renames, p asks, q opens":                      false,
+		"q opens, p renames, q opens, p asks":                      false,
+		"q opens, p renames, q asks, p opens":                      false,
+		"q opens, p renames, p opens, p asks, q opens":             false,
+		"p opens, q opens, loss, p opens, q opens, p asks, q asks": true,
+		"p opens, loss, q opens, q asks, return, p opens, q asks":  false,
+	} {
+		t.Run(steps, func(t *testing.T) {
+			withPool(t, func(t *testing.T, p, _ *Server) {
+				q := new(Monitor).Pin("pool", "a")
+				playInboxSteps(t, p, q, steps)
+				for _, s := range []*Server{p, q} {
+					expectIncident(t, s, InboxReplaced, want)
+					if failures := s.OwnFailures(); !want && len(failures) > 0 {
+						t.Errorf("users would fail over: %v", failures)
+					}
+				}
+			})
+		})
+	}
+}
+
+// playInboxSteps lets three accounts use one server through two nodes.
+func playInboxSteps(t *testing.T, p, q *Server, steps string) {
+	accounts := []string{"ada", "bob", "cat"}
+	validity := uint32(time.Now().Unix())
+	for step := range strings.SplitSeq(steps, ", ") {
+		elapse(100 * time.Millisecond)
+		node, other := p, q
+		if strings.HasPrefix(step, "q ") {
+			node, other = q, p
+		}
+		switch step {
+		case "loss":
+			validity++
+		case "return":
+			validity--
+		case "p opens", "q opens":
+			for _, account := range accounts {
+				node.OpenedInbox(account, validity)
+			}
+		case "p renames":
+			validity++
+			for _, account := range accounts {
+				node.RenamedInbox(account)
+			}
+		case "p asks", "q asks":
+			for _, question := range node.monitor.Questions(time.Now()) {
+				node.monitor.Learn(question, time.Now(), other.monitor.Answer(question))
+			}
+		default:
+			t.Fatalf("unknown step %q", step)
+		}
+	}
 }

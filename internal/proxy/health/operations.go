@@ -42,14 +42,19 @@ func (s *Server) performed(name Service, op Operation, account string, outcome O
 	case OK:
 		s.noteSuccess(op, time.Now())
 		s.monitor.forgetFailover(workedKey{s.key.upstream, account}, op)
-		if f := s.ownFailures.Get(account); f != nil && f.Operation == op {
-			s.ownFailures.Remove(account)
-		}
+		s.endOwnFailure(account, op)
 	default:
 		s.monitor.lastFailure = time.Now()
 		if s.monitor.pinned[s.key] != nil {
 			*s.ownFailures.Limited(account, maxAccounts) = OwnFailure{account, name, op, outcome, time.Now()}
 		}
+	}
+}
+
+// endOwnFailure removes an account's OwnFailure if it is of this operation. monitor.mu is held.
+func (s *Server) endOwnFailure(account string, op Operation) {
+	if f := s.ownFailures.Get(account); f != nil && f.Operation == op {
+		s.ownFailures.Remove(account)
 	}
 }
 

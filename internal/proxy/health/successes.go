@@ -94,7 +94,7 @@ type Question struct {
 	Address  string   `json:"address"`
 	Accounts []string `json:"accounts"`
 	// Inboxes has the UIDVALIDITY of each INBOX that may have been replaced. The other node may know the old one.
-	Inboxes map[string]uint32 `json:"inboxes,omitempty"`
+	Inboxes map[string]InboxReport `json:"new_inboxes,omitempty"`
 }
 
 // An Answer has the successes that a node knows for a Question. It travels as JSON.
@@ -182,8 +182,8 @@ func (m *Monitor) Answer(q Question) Answer {
 	if s == nil {
 		return a
 	}
-	for account, validity := range q.Inboxes {
-		s.compareInbox(account, validity)
+	for account, report := range q.Inboxes {
+		s.compareInbox(account, report.Validity, time.Now().Add(-report.Age))
 	}
 	a.Server = s.served
 	a.Incidents = s.incidentReports()

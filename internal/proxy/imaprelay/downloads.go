@@ -8,6 +8,8 @@ type MailObserver interface {
 	Downloaded(error)
 	// OpenedInbox gets the UIDVALIDITY after each SELECT or EXAMINE of INBOX.
 	OpenedInbox(validity uint32)
+	// RenamedInbox is called after each successful RENAME of INBOX.
+	RenamedInbox()
 }
 
 // Unanswered is the Result.Status of a command during which the backend has ended the connection.

@@ -109,6 +109,7 @@ type Result struct {
 
 	Download      bool   // see IsDownload
 	InboxValidity uint32 // the UIDVALIDITY, if the command has selected INBOX
+	RenamedInbox  bool
 }
 
 // ErrAmbiguous ends a session in which the Machine and the backend might disagree on where a command

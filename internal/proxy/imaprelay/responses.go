@@ -4,6 +4,7 @@ import (
 	"bytes"
 	"slices"
 	"strconv"
+	"strings"
 
 	"github.com/starling-mail/starling/mailbox"
 )
@@ -216,6 +217,9 @@ func (m *Machine) complete(i int, r *statusResponse) {
 	result := Result{Start: c.Start, Name: c.name, Status: r.status, Download: c.download}
 	if r.status == "OK" && c.does&selects != 0 && m.Selected().Name == mailbox.Inbox {
 		result.InboxValidity = m.Selected().UIDValidity
+	}
+	if r.status == "OK" && c.name == "RENAME" {
+		result.RenamedInbox = strings.EqualFold(c.mailbox, mailbox.Inbox)
 	}
 	if r.status != "OK" {
 		result.Code = upper(r.code)

@@ -139,4 +139,7 @@ func (d *detached) Completed(r imaprelay.Result) {
 	if ok && r.InboxValidity != 0 {
 		observer.OpenedInbox(r.InboxValidity)
 	}
+	if ok && r.RenamedInbox {
+		observer.RenamedInbox()
+	}
 }

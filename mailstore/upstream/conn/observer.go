@@ -86,6 +86,10 @@ func (c *Conn) observeCommand(cmd Command, err error) {
 		if err == nil && strings.EqualFold(cmd.Mailbox, mailbox.Inbox) && !cmd.UIDNotSticky {
 			observer.OpenedInbox(cmd.UIDValidity)
 		}
+	case *Rename:
+		if err == nil && strings.EqualFold(cmd.From, mailbox.Inbox) {
+			observer.RenamedInbox()
+		}
 	case *Messages:
 		if imaprelay.IsDownload([]byte(cmd.fetch.Items)) {
 			observer.Downloaded(err)
