@@ -226,11 +226,13 @@ func (t *leaseTerm) begin() (cursor mailstore.Cursor, ok bool) {
 	for failures := 1; ; failures++ {
 		cursor, err := again()
 		if err == nil {
+			t.counters.lastError.Store(nil)
 			return cursor, true
 		}
 		if t.reading.Err() != nil {
 			return "", false
 		}
+		t.counters.lastError.Store(new(err))
 		t.counters.failures.Add(1)
 		t.warn(err, "cannot rebuild a group; trying again")
 		if pause.Sleep(t.reading, t.backoff(owner{}, failures, err)) != nil {

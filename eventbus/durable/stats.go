@@ -12,7 +12,7 @@ type Stats struct {
 	Handled       uint64 // events handled
 	Failures      uint64 // calls of Handle and Rebuild that failed
 	Dead          uint64 // events that became dead letters, again or for the first time
-	LastError     string // of the last call of Handle; empty if it has succeeded
+	LastError     string // of the last call of Handle or Rebuild; empty if it has succeeded
 }
 
 type counters struct {

@@ -6,6 +6,8 @@ import (
 	"net"
 	"net/http"
 	"os"
+	"slices"
+	"strings"
 	"syscall"
 	"testing"
 	"time"
@@ -13,6 +15,8 @@ import (
 	"github.com/rs/zerolog"
 
 	"github.com/starling-mail/starling/config"
+	"github.com/starling-mail/starling/internal/diagnosis/status"
+	"github.com/starling-mail/starling/internal/testsupport/testwait"
 	"github.com/starling-mail/starling/search"
 )
 
@@ -90,6 +94,17 @@ func TestSearchEngine(t *testing.T) {
 	if n.openSearch == nil || n.search.indexer != nil {
 		t.Errorf("engine %v, indexer %v", n.openSearch, n.search.indexer)
 	}
+}
+
+// TestSearchEngineNeverAnswers: the status reports it, although no events are queued.
+func TestSearchEngineNeverAnswers(t *testing.T) {
+	t.Parallel()
+	s := newTestSite(t)
+	n, _ := startQuiet(t, s.configure("search.engine = 'opensearch'\nsearch.opensearch.url = 'http://127.0.0.1:1'"))
+	namesEngine := func(p status.Problem) bool { return strings.Contains(p.Cause, "search engine 127.0.0.1:1") }
+	testwait.Until(t, "the status names the engine", func() bool {
+		return slices.ContainsFunc(n.checkStatus().Problems, namesEngine)
+	})
 }
 
 func TestSearchWithoutCache(t *testing.T) {

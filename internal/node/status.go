@@ -168,6 +168,7 @@ func (s *Server) groupFacts(ctx context.Context, source mailstore.GroupSource) (
 			Webhook: strings.HasPrefix(g.Name, webhookGroup),
 			Index:   g.Name == search.GroupName || g.Name == opensearch.GroupName,
 			Paused:  g.Paused,
+			Rebuild: g.Rebuild,
 			Dead:    g.Dead,
 			Error:   lastErrors[g.Name],
 		}

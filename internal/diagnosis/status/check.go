@@ -369,6 +369,7 @@ func (c *checker) checkEvents() {
 	for _, g := range c.Groups {
 		other := groups[g.Name]
 		g.Paused = g.Paused || other.Paused
+		g.Rebuild = g.Rebuild || other.Rebuild
 		g.Lag = max(g.Lag, other.Lag)
 		g.Dead += other.Dead
 		g.Error = cmp.Or(g.Error, other.Error)
@@ -387,6 +388,8 @@ func (c *checker) checkGroup(g Group) {
 		maxLag = maxWebhookLag
 	}
 	switch {
+	case g.Rebuild && g.Error != "": // each attempt resets the lag
+		c.add(g.problem(EventsLate, "is not rebuilt yet, and the last attempt has failed").because(g.Error))
 	case g.Lag == 0:
 	case g.Paused:
 		c.add(g.problem(EventsLate, "is paused, and its events are queued"))

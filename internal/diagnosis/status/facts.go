@@ -135,6 +135,7 @@ type Group struct {
 	Webhook bool
 	Index   bool // it updates the search index
 	Paused  bool
+	Rebuild bool          // it is being rebuilt, or waits for that
 	Lag     time.Duration // age of the oldest event that waits
 	Dead    int64
 	Error   string // of this node's last attempt, if that has failed

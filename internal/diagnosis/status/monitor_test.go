@@ -204,6 +204,8 @@ func TestStates(t *testing.T) {
 
 		{Facts{Groups: []Group{{Name: "g", Paused: true, Error: "old"}}}, "", ""},
 		{Facts{Groups: []Group{{Name: "g", Lag: 5 * time.Minute}}}, "", ""},
+		{Facts{Groups: []Group{{Name: "g", Rebuild: true}}}, "", ""},
+		{Facts{Groups: []Group{{Name: "g", Rebuild: true, Error: "the cause"}, {Name: "g"}}}, "events_late", "the cause"},
 		{Facts{Groups: []Group{{Name: "g", Lag: time.Hour}}}, "events_late", ""},
 		{Facts{Groups: []Group{{Name: "g", Webhook: true, Lag: 5 * time.Minute}}}, "events_late", ""},
 		{Facts{Groups: []Group{{Name: "g", Lag: time.Second, Error: "the cause"}, {Name: "g"}}}, "events_late", "the cause"},
