@@ -19,8 +19,8 @@ func (a *app) indexCommand() *cobra.Command {
 		Short: "Show, build and verify the search index",
 		Long: `Show, build and verify the full-text index for SEARCH. The server indexes new
 messages automatically. All commands may run while the server runs and mail arrives, and on
-several nodes at the same time. Results are always complete: a search reads the messages that the
-index is missing.`,
+several nodes at the same time. A search reads the messages that are not indexed yet. If
+OpenSearch has lost single documents, searches miss them until "imapd index fix" has run.`,
 	}, a.worksOnIndex(admin.IndexStatus, &cobra.Command{
 		Use:   "status",
 		Short: "Show how much mail is in the index",
