@@ -95,8 +95,8 @@ func TestInterruptedBackup(t *testing.T) {
 					t.Fatal(err)
 				}
 			}
-			if err := s.Backup(t.Context(), dir); err != nil {
-				t.Errorf("image %d, the next backup: %v", i, err)
+			if done, err := s.BackUp(t.Context(), dir, keepBackups); err != nil || done.Damaged {
+				t.Errorf("image %d, the next backup: %+v, %v", i, done, err)
 			} else if faults := verify(t, dir); len(faults) > 0 {
 				t.Errorf("image %d, after the next backup: %q", i, faults)
 			}
@@ -254,4 +254,46 @@ func TestRestoreWriteError(t *testing.T) {
 	if err == nil || mailbox.KindOf(err) == mailbox.Corrupt {
 		t.Errorf("got %v, want only the error of the write", err)
 	}
+}
+
+// TestBackupAfterLostDatabase: the next backup is whole, and reports the loss of the earlier ones.
+func TestBackupAfterLostDatabase(t *testing.T) {
+	t.Parallel()
+	s, _, _ := populated(t, Options{})
+	for name, lose := range map[string]func(path string) error{
+		"deleted": os.Remove,
+		"emptied": func(path string) error { return os.Truncate(path, 0) },
+	} {
+		dir := t.TempDir()
+		for range 2 {
+			noError(t, s.Backup(t.Context(), dir))
+		}
+		noError(t, lose(filepath.Join(dir, databaseName)))
+		if done, err := s.BackUp(t.Context(), dir, keepBackups); err != nil || !done.Damaged {
+			t.Errorf("%s: %+v, %v", name, done, err)
+		}
+		if faults := verify(t, dir); len(faults) > 0 {
+			t.Errorf("%s: the new backup has faults: %q", name, faults)
+		}
+	}
+}
+
+// TestRestoreAfterDamagedBackup: another backup can be restored to the same folder.
+func TestRestoreAfterDamagedBackup(t *testing.T) {
+	t.Parallel()
+	s, _, _ := populated(t, Options{})
+	dir := t.TempDir()
+	noError(t, s.Backup(t.Context(), dir))
+	f, err := OpenBackups(dir)
+	noError(t, err)
+	defer f.Close()
+	target := t.TempDir()
+	hash := f.list[0].Hash
+	f.list[0].Hash = "another"
+	if _, err := f.Restore(t.Context(), time.Time{}, target); mailbox.KindOf(err) != mailbox.Corrupt {
+		t.Fatalf("the damaged backup: %v", err)
+	}
+	f.list[0].Hash = hash
+	_, err = f.Restore(t.Context(), time.Time{}, target)
+	noError(t, err)
 }

@@ -49,7 +49,7 @@ type Backups struct {
 	cache int            // see pageCopier; fewer in tests
 
 	lacksIndex   bool // see listNewest
-	lacksEarlier bool // prune has found the file of an earlier backup missing or damaged
+	lacksEarlier bool // a file that an earlier backup needs is missing or damaged
 }
 
 // A backupEntry describes a backup in the file indexName.
@@ -137,7 +137,21 @@ func (f *Backups) openForWriting() error {
 		return refuse(mailbox.AlreadyExists, opOpenBackups,
 			f.dir+" has a whole store, or another database, to which no backup can be added: choose another directory")
 	}
-	return f.openDatabase()
+	if err := f.openDatabase(); err != nil {
+		return err
+	}
+	f.lacksEarlier = f.hasLostDatabase()
+	return nil
+}
+
+// hasLostDatabase reports whether the database is empty, although the index lists backups. Backup 1
+// alone proves nothing, because it may have been interrupted.
+func (f *Backups) hasLostDatabase() bool {
+	if len(f.list) > 0 {
+		return false
+	}
+	list, err := readEntries(filepath.Join(f.dir, indexName))
+	return err == nil && len(list) > 0 && list[len(list)-1].Number > 1
 }
 
 func (f *Backups) databasePath() string { return filepath.Join(f.dir, databaseName) }
@@ -241,17 +255,24 @@ func (f *Backups) listWhole() error {
 	return nil
 }
 
+// readEntries reads all entries of an index.
+func readEntries(path string) (list []backupEntry, err error) {
+	b, err := os.ReadFile(path)
+	if err != nil {
+		return nil, err
+	}
+	err = json.Unmarshal(b, &list)
+	return list, err
+}
+
 // readIndex reads the entries up to the newest backup, which has the given number. A later entry is
 // left by an interrupted backup.
 func readIndex(path string, newest int64) (list []backupEntry, err error) {
 	if newest == 0 {
 		return nil, nil
 	}
-	b, err := os.ReadFile(path)
+	list, err = readEntries(path)
 	if err != nil {
-		return nil, err
-	}
-	if err := json.Unmarshal(b, &list); err != nil {
 		return nil, err
 	}
 	for i, e := range list {

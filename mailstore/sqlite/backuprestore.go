@@ -62,9 +62,11 @@ func (f *Backups) Restore(ctx context.Context, at time.Time, dir string) (time.T
 		}
 		return f.restoreBodies(ctx, file.Name(), files, damage)
 	})
-	if err == nil {
-		err = f.checkRestored(ctx, dir, damage)
+	if err != nil {
+		_ = os.Remove(filepath.Join(dir, blobsName)) // only if it is empty; it would block the next attempt
+		return e.Time, failure(opRestore, err)
 	}
+	err = f.checkRestored(ctx, dir, damage)
 	switch {
 	case err != nil:
 		return e.Time, failure(opRestore, err)

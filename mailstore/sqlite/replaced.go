@@ -15,7 +15,8 @@ const headerSize = 100
 
 // The faults that a fileGuard finds.
 var (
-	errMoved       = errors.New("was moved, deleted or replaced while the store was open: put it back, or restart")
+	errMoved = errors.New("was moved, deleted or replaced while the store was open: put it back, or restart; " +
+		"a deleted file can be saved only before the restart (docs/guides/damaged-store.md)")
 	errOverwritten = errors.New("was overwritten while the store was open: stop the server, and copy the file again")
 )
 
