@@ -8,7 +8,7 @@ import (
 // dovecotProxy is the column of Dovecot's login proxy in its high-performance mode.
 const dovecotProxy = "Dovecot's proxy"
 
-// proxyCost compares the CPU time of proxies whose clients use TLS. The nodes belong to a cluster.
+// proxyCost compares the CPU time of proxies with TLS on both sides. The nodes belong to a cluster.
 func proxyCost(imapd string) []scene {
 	clusterNode := func(name, mode string) peer {
 		return starling(name, imapd, 1, node.Settings{
@@ -51,7 +51,7 @@ func proxyCost(imapd string) []scene {
 	// Dovecot spreads its first keep-alives over the whole interval, so some would fall into any measurement.
 	hibernates.Extra = "imap_idle_notify_interval = 0\n"
 	return []scene{
-		{table: "cost", users: 30, behind: &backend, peers: peers, list: []measurement{work}},
-		{table: "cost", users: 555, behind: &hibernates, fresh: true, peers: peers, list: []measurement{idle}},
+		{table: "cost", users: 30, behind: &backend, tls: true, peers: peers, list: []measurement{work}},
+		{table: "cost", users: 555, behind: &hibernates, tls: true, fresh: true, peers: peers, list: []measurement{idle}},
 	}
 }

@@ -28,6 +28,7 @@ type scene struct {
 	users  int
 	behind *dovecot.Config // the server with the mail, if the peers are proxies
 	delay  time.Duration   // round trip between the proxies and this server
+	tls    bool            // between the proxies and this server
 	fresh  bool            // new servers for each measurement: earlier work would increase their memory
 	once   bool            // the measurements are not repeated
 	// fake puts the peers in front of package fakebackend. Each run has new servers, and the machine to itself.
@@ -205,6 +206,10 @@ func (r *runner) start(
 	if behind != nil {
 		closers = append(closers, behind.close)
 		mail = backend{imap: behind.imap[0], lmtp: behind.lmtp[0]}
+		if s.tls {
+			mail.imap = behind.imaps[0]
+			mail.caFile = behind.certFile
+		}
 		if s.delay > 0 {
 			far, err := netproxy.Listen("127.0.0.1", mail.imap, netproxy.Faults{Delay: s.delay / 2})
 			if err != nil {

@@ -33,12 +33,16 @@ type peer struct {
 }
 
 // A backend has the addresses of the server behind a proxy. It is zero for other peers.
-type backend struct{ imap, lmtp string }
+type backend struct {
+	imap, lmtp string
+	caFile     string // verifies the certificate at imap; "": it has no TLS
+}
 
 // A server is a running peer.
 type server struct {
 	imap, imaps, lmtp []string // host:port of each node
 	pids              []int
+	certFile          string                      // of a Dovecot
 	log               func() string               // returns the server's output
 	restart           func(context.Context) error // nil: it cannot restart
 	closers           []func() error
@@ -109,6 +113,10 @@ func starling(name, imapd string, nodes int, settings node.Settings) peer {
 				"login_burst":    1000,
 				"login_interval": "0s",
 			}
+			if behind.caFile != "" {
+				keys["tls"] = "implicit"
+				keys["ca_file"] = behind.caFile
+			}
 			maps.Copy(keys, settings["upstream"])
 			all["upstream"] = map[string]any{"behind": keys}
 		}
@@ -175,6 +183,7 @@ func dovecotPeer(name string, c dovecot.Config) peer {
 	return peer{name: name, start: func(ctx context.Context, users int, behind backend) (*server, error) {
 		c := c
 		c.Password, c.Clients, c.Proxy = password, clientLimit, behind.imap
+		c.ProxyCA = behind.caFile
 		if behind.imap == "" {
 			for i := range users {
 				c.Users = append(c.Users, fmt.Sprintf(userPattern, i+1))
@@ -185,11 +194,12 @@ func dovecotPeer(name string, c dovecot.Config) peer {
 			return nil, err
 		}
 		s := &server{
-			imap:    []string{d.IMAP},
-			imaps:   []string{d.IMAPS},
-			lmtp:    []string{d.LMTP},
-			pids:    []int{d.PID()},
-			closers: []func() error{d.Close},
+			imap:     []string{d.IMAP},
+			imaps:    []string{d.IMAPS},
+			lmtp:     []string{d.LMTP},
+			pids:     []int{d.PID()},
+			certFile: d.CertFile,
+			closers:  []func() error{d.Close},
 		}
 		s.log = func() string { return d.Log() }
 		s.disk = func(context.Context) (int64, error) { return diskUse(d.Folder()) }
@@ -217,7 +227,12 @@ var (
 // nginx has no LMTP, so mail goes directly to the server.
 func nginxPeer(buffer string) peer {
 	return peer{name: "nginx", start: func(ctx context.Context, users int, behind backend) (*server, error) {
-		n, err := nginx.Start(ctx, nginx.Config{Upstream: behind.imap, Clients: max(clientLimit, users), Buffer: buffer})
+		n, err := nginx.Start(ctx, nginx.Config{
+			Upstream:   behind.imap,
+			UpstreamCA: behind.caFile,
+			Clients:    max(clientLimit, users),
+			Buffer:     buffer,
+		})
 		if err != nil {
 			return nil, err
 		}
@@ -234,5 +249,6 @@ func nginxPeer(buffer string) peer {
 
 // direct connects clients without a proxy.
 var direct = peer{name: "direct", start: func(_ context.Context, _ int, behind backend) (*server, error) {
-	return &server{imap: []string{behind.imap}, lmtp: []string{behind.lmtp}, log: func() string { return "" }}, nil
+	address := []string{behind.imap}
+	return &server{imap: address, imaps: address, lmtp: []string{behind.lmtp}, log: func() string { return "" }}, nil
 }}

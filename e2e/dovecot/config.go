@@ -22,6 +22,7 @@ type configuration struct {
 	Trusts                bool   // accept client addresses forwarded by other servers
 	HAProxy               bool   // expect PROXY headers
 	ProxyHost, ProxyPort  string // backend of a proxy; "": this server has mail of its own
+	ProxyCA               string // verifies the backend; "": it has no TLS
 	Clients, Processes    int    // limits of connections, and of processes per service
 	IMAPProcesses         int
 	Reuse, PerUser        int
@@ -101,8 +102,11 @@ plugin {
 {{- if .ProxyHost}}
 passdb {
   driver = static
-  args = proxy=y nopassword=y host={{.ProxyHost}} port={{.ProxyPort}}
+  args = proxy=y nopassword=y host={{.ProxyHost}} port={{.ProxyPort}}{{if .ProxyCA}} ssl=yes{{end}}
 }
+{{- if .ProxyCA}}
+ssl_client_ca_file = {{.ProxyCA}}
+{{- end}}
 {{- else}}
 {{- template "trusted networks" .}}
 {{- if .Master}}

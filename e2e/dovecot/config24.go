@@ -94,8 +94,14 @@ passdb static {
     nopassword = y
     host = {{.ProxyHost}}
     port = {{.ProxyPort}}
+{{- if .ProxyCA}}
+    ssl = yes
+{{- end}}
   }
 }
+{{- if .ProxyCA}}
+ssl_client_ca_file = {{.ProxyCA}}
+{{- end}}
 {{- else}}
 {{- template "trusted networks" .}}
 {{- if .Master}}

@@ -76,6 +76,8 @@ type Config struct {
 	// Proxy is the host:port of a backend. This Dovecot is then a proxy, without mail of its own,
 	// and leaves the check of passwords to the backend.
 	Proxy string
+	// ProxyCA is the file that verifies the certificate of Proxy. "": it has no TLS.
+	ProxyCA string
 	// Extra is appended to the configuration. Its syntax depends on the Series.
 	Extra string
 }
@@ -155,6 +157,7 @@ func start(ctx context.Context, c Config, dir string) (*Server, error) {
 		Log:           c.Log,
 		Hints:         c.Hints,
 		PerUser:       c.PerUser,
+		ProxyCA:       c.ProxyCA,
 		Extra:         c.Extra,
 		Clients:       processes + 100, // every process is also a client of the services auth and anvil
 		Processes:     processes,

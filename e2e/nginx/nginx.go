@@ -22,15 +22,18 @@ import (
 const (
 	binary = "/usr/sbin/nginx"
 	module = "/usr/lib/nginx/modules/ngx_mail_module.so"
+	// The mail module cannot use TLS to a backend, so it connects through the stream module.
+	streamModule = "/usr/lib/nginx/modules/ngx_stream_module.so"
 )
 
-// ErrMissing means that nginx or its mail module is not installed.
-var ErrMissing = errors.New("nginx is not installed (Debian packages nginx, libnginx-mod-mail)")
+// ErrMissing means that nginx or one of its modules is not installed.
+var ErrMissing = errors.New("nginx is not installed (Debian packages nginx, libnginx-mod-mail, libnginx-mod-stream)")
 
 // conf is the configuration of nginx, without short timeouts. It has two workers, as is usual on a
 // machine with two cores.
 var conf = template.Must(template.New("nginx.conf").Parse(`
 load_module {{.Module}};
+load_module {{.StreamModule}};
 daemon off;
 worker_processes 2;
 worker_rlimit_nofile {{.Files}};
@@ -60,6 +63,23 @@ mail {
     protocol imap;
   }
 }
+{{- if .UpstreamCA}}
+stream {
+  upstream backend {
+    server {{.Upstream}};
+  }
+  server {
+    listen {{.Target}};
+    proxy_pass backend;
+    proxy_timeout 24h;
+    proxy_ssl on;
+    proxy_ssl_protocols TLSv1.2 TLSv1.3;
+    proxy_ssl_verify on;
+    proxy_ssl_name localhost;
+    proxy_ssl_trusted_certificate {{.UpstreamCA}};
+  }
+}
+{{- end}}
 `))
 
 // A Server is a running nginx.
@@ -86,6 +106,8 @@ func Version() (string, error) {
 type Config struct {
 	Upstream string // IPv4 address and port of the IMAP server
 	Clients  int    // largest number of simultaneous clients
+	// UpstreamCA is the file that verifies the certificate of Upstream, for localhost. "": it has no TLS.
+	UpstreamCA string
 	// Buffer is the size of proxy_buffer, such as "128k", for each client and direction; "": the
 	// default, one page. With one page and without TLS, large responses wait for acknowledgements
 	// that the client's system delays (Nagle's algorithm).
@@ -96,7 +118,7 @@ type Config struct {
 
 // Start starts nginx and returns when it accepts connections. The caller must Close it.
 func Start(ctx context.Context, c Config) (*Server, error) {
-	for _, file := range []string{binary, module} {
+	for _, file := range []string{binary, module, streamModule} {
 		if _, err := os.Stat(file); err != nil {
 			return nil, ErrMissing
 		}
@@ -123,12 +145,18 @@ func (s *Server) start(ctx context.Context, c Config) (err error) {
 	if err != nil {
 		return err
 	}
+	target := c.Upstream
+	if c.UpstreamCA != "" {
+		if target, err = testhost.FreeAddr(); err != nil {
+			return err
+		}
+	}
 	ln, err := net.Listen("tcp", "127.0.0.1:0")
 	if err != nil {
 		return err
 	}
 	if c.Auth == nil {
-		c.Auth = sendTo(c.Upstream)
+		c.Auth = sendTo(target)
 	}
 	s.Auth = "http://" + ln.Addr().String() + "/"
 	s.auth = &http.Server{Handler: c.Auth, ReadHeaderTimeout: time.Minute}
@@ -138,10 +166,15 @@ func (s *Server) start(ctx context.Context, c Config) (err error) {
 	if err != nil {
 		return err
 	}
+	// Each client needs two connections in each module, and one worker may have to serve all clients.
+	connections := 2 * c.Clients
+	if c.UpstreamCA != "" {
+		connections *= 2
+	}
 	err = conf.Execute(f, map[string]any{
 		"Module": module, "Dir": s.dir, "Auth": ln.Addr(), "IMAP": s.IMAP, "IMAPS": s.IMAPS, "Cert": cert, "Key": key,
-		// Each client needs two connections, and one worker may have to serve all clients.
-		"Connections": 2*c.Clients + 100, "Files": 2*c.Clients + 200, "Buffer": c.Buffer,
+		"StreamModule": streamModule, "Target": target, "Upstream": c.Upstream, "UpstreamCA": c.UpstreamCA,
+		"Connections": connections + 100, "Files": connections + 200, "Buffer": c.Buffer,
 	})
 	if err := errors.Join(err, f.Close()); err != nil {
 		return err
