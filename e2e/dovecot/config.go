@@ -105,7 +105,8 @@ passdb {
   args = proxy=y nopassword=y host={{.ProxyHost}} port={{.ProxyPort}}{{if .ProxyCA}} ssl=yes{{end}}
 }
 {{- if .ProxyCA}}
-ssl_client_ca_file = {{.ProxyCA}}
+ssl_ca = <{{.ProxyCA}}
+ssl_require_crl = no
 {{- end}}
 {{- else}}
 {{- template "trusted networks" .}}
