@@ -31,7 +31,7 @@ func (d peerDelivery) isExpired() bool { return time.Since(d.reported) >= peerDe
 
 // deliveryReports returns this node's unanswered deliveries, if any node's are hanging. monitor.mu is held.
 func (s *Server) deliveryReports() (list []DeliveryReport) {
-	hanging, _ := s.hangingDeliveries()
+	hanging, _ := s.unansweredDeliveries(hangingAfter)
 	if len(hanging) == 0 {
 		return nil
 	}

@@ -47,6 +47,7 @@ type Server struct {
 	peerDeliveries        map[uint32]peerDelivery     // by request.id
 	requests              map[*request]bool
 	lastTrial             time.Time             // see AdmitDelivery
+	abandonedDeliveries   [minHanging]time.Time // the latest first
 	hangs                 lru.Map[string, hang] // by account or domain
 	incidents             map[Incident]refusals
 	newInboxes            lru.Map[string, newInbox] // by account
@@ -263,7 +264,7 @@ func (s *Server) Statuses(hasSessions bool) []Status {
 			list = append(list, status)
 		}
 	}
-	return list
+	return s.withHangingDeliveries(list)
 }
 
 // lastAnswer returns when an established session has last got data. For LMTP only deliveries count.
