@@ -237,18 +237,20 @@ func (f *fetcher) stored(uids imap.UIDSet) error {
 			return f.finishMessage(r.UID)
 		case mailbox.KindOf(err) == mailbox.Expunged:
 			f.missed = true
-		case isFatal(err), f.account.isOutage("FETCH", err):
+		case isFatal(err):
 			return err
 		default:
 			// If one message is unreadable, continue with the others.
-			f.failed = nameDamage(r.UID, err)
+			if !f.account.isOutage("FETCH", f.failed) { // an outage decides how the command ends
+				f.failed = nameDamage(r.UID, err)
+			}
 			f.failures++
 			if f.failures <= maxFailures {
 				f.log(f.srv.opts.Log.Error()).Err(err).Str("mailbox", f.session.name).Uint32("uid", uint32(r.UID)).
 					Msg("message cannot be fetched")
 			}
 			if f.failures >= maxFailures && mailbox.KindOf(err) != mailbox.Corrupt {
-				return err
+				return f.failed
 			}
 		}
 		return nil

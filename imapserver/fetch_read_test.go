@@ -134,6 +134,38 @@ func TestFetchDamaged(t *testing.T) {
 	}
 }
 
+// A failingBodyStore cannot open some messages.
+type failingBodyStore struct {
+	mailstore.Store
+	failures map[imap.UID]mailbox.Kind
+}
+
+func (s *failingBodyStore) Page(ctx context.Context, box mailbox.ID, uids imap.UIDSet, fields mailstore.Fields, limit int, p *mailstore.Page) error {
+	return s.Store.Page(ctx, box, uids, fields&^mailstore.FieldBody, limit, p)
+}
+
+func (s *failingBodyStore) Body(ctx context.Context, box mailbox.ID, uid imap.UID) (mailstore.Body, error) {
+	if kind, fails := s.failures[uid]; fails {
+		return nil, &mailbox.Error{Kind: kind, Op: "read"}
+	}
+	return s.Store.Body(ctx, box, uid)
+}
+
+// TestFetchUnavailable: a bad sector looks like an outage, but must not hide all later mail for ever.
+func TestFetchUnavailable(t *testing.T) {
+	t.Parallel()
+	h := newHost(t, imapserver.DefaultSettings())
+	h.deliver(3, 100)
+	h.restart(&failingBodyStore{h.store, map[imap.UID]mailbox.Kind{1: mailbox.Unavailable, 2: mailbox.Corrupt}})
+	c := h.login(h.listen(imapserver.ListenerOptions{}))
+	c.ok("SELECT INBOX")
+	c.send("a FETCH 1:3 (BODY.PEEK[])\r\nb LOGOUT\r\n")
+	got := strings.Join(c.gone(), "\n")
+	if !strings.Contains(got, "* 3 FETCH") || !strings.Contains(got, "* BYE [UNAVAILABLE]") {
+		t.Errorf("got %q, want message 3 and then BYE", got)
+	}
+}
+
 // TestRemoteFetchCache: when a backend's message has been read, later commands get it, or a range of
 // it, without the backend. Parts of messages, other items, and messages that may get \Seen always come from
 // the backend.
