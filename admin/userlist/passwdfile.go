@@ -73,7 +73,7 @@ func hasMisplacedRestriction(fields []string) bool {
 	const uid, gecos, extra = 2, 4, 7
 	for i := uid; i < min(len(fields), extra); i++ {
 		isLast := i == len(fields)-1
-		isProse := i == gecos && !isLast && strings.Contains(fields[i], " ") && !strings.Contains(fields[i], "=")
+		isProse := i == gecos && !isLast && fields[i] != "nologin" && !strings.Contains(fields[i], "=")
 		if hasRestriction(fields[i]) && !isProse {
 			return true
 		}

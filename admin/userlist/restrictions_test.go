@@ -10,6 +10,8 @@ func TestMistakenRestrictions(t *testing.T) {
 		"nologin:::::":               {fails: true},
 		"::allow_nets=10.0.0.0/8:::": {fails: true},
 		"::::/usr/sbin/nologin:":     {},
+		"::fail:::":                  {},
+		"::nologin:::":               {fails: true},
 		"::jobs that fail:::":        {},
 		":::::nopassword=y":          {},
 		":::::nopassword=n":          {warns: true},

@@ -8,6 +8,7 @@ import (
 	"fmt"
 	"regexp"
 	"slices"
+	"strconv"
 	"strings"
 	"time"
 
@@ -248,7 +249,7 @@ func (r *row) set(column string, value any) error {
 	case "disabled":
 		r.Disabled = truth(value) != "no"
 	case "nopassword":
-		r.AnyPassword = truth(value) == "yes" || slices.Contains([]string{"on", column}, strings.ToLower(text(value)))
+		r.AnyPassword = grantsNoPassword(value)
 	case "host", "port", "tls", "destuser", "master", "pass":
 		_, err := r.Place.Set(column, text(value))
 		return err
@@ -268,6 +269,15 @@ func (r *row) set(column string, value any) error {
 		return err
 	}
 	return nil
+}
+
+// grantsNoPassword reports whether the column nopassword is true. Queries for Dovecot spell that in many ways.
+func grantsNoPassword(value any) bool {
+	word := strings.ToLower(strings.TrimSpace(text(value))) // char(n) is padded
+	if number, err := strconv.ParseFloat(word, 64); err == nil {
+		return number != 0
+	}
+	return truth(word) == "yes" || word == "on" || word == "nopassword"
 }
 
 // text converts a value of a column to a string.

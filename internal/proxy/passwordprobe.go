@@ -159,7 +159,11 @@ func (w WrongLogin) Try(ctx context.Context, u *config.Upstream, dialer *conn.Di
 			return cmp.Or(err, c.Err())
 		}
 	}
-	return c.Login(ctx, w.credentials(c.Caps()))
+	err = c.Login(ctx, w.credentials(c.Caps()))
+	if err != nil || c.IsDovecot() || c.IsCyrus() {
+		return err
+	}
+	return c.Prepare(ctx) // Exchange may accept a wrong password, and then refuse each command
 }
 
 // credentials does not use conn.Password, which may try two commands and so cause two refusals.
