@@ -137,7 +137,8 @@ func (v *visit) whyNoAdmin() string {
 	case !v.user.Admin || v.admin:
 		return ""
 	case !v.client.known:
-		return "administration is not possible, because your request came through a web server that is not in console.proxies"
+		return "administration is not possible, because your request came through a web server " +
+			"that is not in console.proxies, or sends no X-Forwarded-For"
 	}
 	return "administration is not possible from your address " + v.client.address.String() + ", which is not in console.admins_from"
 }

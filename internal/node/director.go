@@ -166,7 +166,7 @@ func poolNameWarnings(c *config.Config) (list []string) {
 			host := hostport.Host(server)
 			found, severalMachines, _ := addresses.LookUp(ctx, host) // connections report an error
 			if severalMachines {
-				const text = "upstream %s: the server %s has the found %s, but counts as one machine: list each machine in servers"
+				const text = "upstream %s: the server %s has the addresses %s, but counts as one machine: list each machine in servers"
 				list = append(list, fmt.Sprintf(text, u.Name, host, display.Enumerate(found)))
 			}
 		}
