@@ -3,6 +3,7 @@ package main
 import (
 	"errors"
 	"fmt"
+	"net"
 	"os"
 	"path/filepath"
 	"strings"
@@ -11,6 +12,7 @@ import (
 
 	"github.com/starling-mail/starling/cluster"
 	"github.com/starling-mail/starling/internal/certificates"
+	"github.com/starling-mail/starling/internal/testsupport/testwait"
 )
 
 // TestAliveWhileWaiting: a node that waits for its database is alive, but not ready.
@@ -100,6 +102,14 @@ func TestDrainOnStop(t *testing.T) {
 				t.Errorf("/readyz: %s", body)
 			}
 			dialIMAP(t, imap)
+			testwait.Until(t, "a second signal ends the process", func() bool {
+				p.Process.Signal(syscall.SIGTERM) // repeatedly, since the handler is removed in the background
+				c, err := net.Dial("tcp", admin)
+				if err == nil {
+					c.Close()
+				}
+				return err != nil
+			})
 			continue
 		}
 		for _, c := range clients {

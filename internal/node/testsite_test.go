@@ -5,6 +5,7 @@ import (
 	"errors"
 	"os"
 	"path/filepath"
+	"slices"
 	"strings"
 	"sync"
 	"testing"
@@ -141,8 +142,23 @@ func (l *siteLog) Write(line []byte) (int, error) {
 	return l.text.Write(line)
 }
 
-func (l *siteLog) has(text string) bool {
+func (l *siteLog) has(text string) bool { return l.count(text) > 0 }
+
+func (l *siteLog) count(text string) int {
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	return strings.Contains(l.text.String(), text)
+	return strings.Count(l.text.String(), text)
+}
+
+// hasLine reports whether one line has all the texts.
+func (l *siteLog) hasLine(texts ...string) bool {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	for line := range strings.Lines(l.text.String()) {
+		isMissing := func(text string) bool { return !strings.Contains(line, text) }
+		if !slices.ContainsFunc(texts, isMissing) {
+			return true
+		}
+	}
+	return false
 }

@@ -55,6 +55,13 @@ func TestEventsOfLastWrites(t *testing.T) {
 			delay: short,
 			then:  func(s *testStore, _ func()) { s.must(s.Delete(s.Context(), s.accountID, "Old")) },
 		},
+		"AwaitEvents waits for a slow server": {
+			delay: 2 * closeGrace, checked: true, took: 2 * closeGrace,
+			then: func(s *testStore, leave func()) {
+				leave()
+				s.AwaitEvents(s.Context())
+			},
+		},
 		"a shutdown waits":                           {delay: short, then: leaveAndClose, checked: true, took: short},
 		"a shutdown does not wait for a slow server": {delay: time.Hour, then: leaveAndClose, took: closeGrace + checkTimeout},
 	} {
@@ -81,7 +88,7 @@ func TestEventsOfLastWrites(t *testing.T) {
 				t.Errorf("%s: it took %v, want %v", name, took, c.took)
 			}
 			synctest.Wait()
-			same(t, name+": warned", log.count("webhooks may miss the last changes of a mailbox, because the backend has not answered in time") > 0, c.took > closeGrace)
+			same(t, name+": warned", log.count("webhooks may miss the last changes of a mailbox, because the backend has not answered in time") > 0, c.took > closeGrace && !c.checked)
 		})
 	}
 }
