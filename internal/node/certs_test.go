@@ -2,6 +2,7 @@ package node
 
 import (
 	"bytes"
+	"crypto/tls"
 	"fmt"
 	"os"
 	"path/filepath"
@@ -84,4 +85,49 @@ func TestPatternOfRunningNode(t *testing.T) {
 	if warnings := fmt.Sprint(Warnings(c, s.file)); !strings.Contains(warnings, live.Replace(faulty.Key)) {
 		t.Errorf("check-config warns of %s", warnings)
 	}
+}
+
+// TestMinVersionOfAllListeners: a reload reaches each kind of listener, and the log names old clients.
+func TestMinVersionOfAllListeners(t *testing.T) {
+	t.Parallel()
+	const keys = `
+		tls.certificates = [{ cert = "cert.pem", key = "key.pem" }]
+		console.listen = "127.0.0.1:0"
+		proxy = { pop3 = "127.0.0.1:1", submission = "127.0.0.1:1" }
+		listen = [{ address = "127.0.0.1:0", protocol = "imaps" }, { address = "127.0.0.1:0", protocol = "pop3s" },
+			{ address = "127.0.0.1:0", protocol = "submissions" }]`
+	s := newTestSite(t)
+	_, _, err := testhost.SelfSigned(s.dir)
+	s.must(err)
+	s.start(s.configureInstead(keys), Options{})
+	checkOldClients := func(accepted bool) {
+		t.Helper()
+		for _, protocol := range []string{config.ProtocolIMAPS, config.ProtocolPOP3S, config.ProtocolSubmissions, ProtocolConsole} {
+			c, err := tls.Dial("tcp", s.Addresses()[protocol], &tls.Config{MaxVersion: tls.VersionTLS12, InsecureSkipVerify: true})
+			if err == nil {
+				c.Close()
+			}
+			if (err == nil) != accepted {
+				t.Errorf("%s with TLS 1.2: got %v, want accepted = %t", protocol, err, accepted)
+			}
+		}
+	}
+	checkOldClients(true)
+	s.configureInstead(`tls.min_version = "1.3"` + keys)
+	s.reload()
+	checkOldClients(false)
+	testwait.Until(t, "the log has the reason", func() bool { return s.lines.hasLine("TLS handshake failed", `"reason":"version"`) })
+}
+
+func TestRunningNodeWarnsOfExpiry(t *testing.T) {
+	t.Parallel()
+	s := newTestSite(t)
+	synctest.Test(t, func(t *testing.T) { // its clock is in the year 2000
+		if _, _, err := testhost.SelfSigned(s.dir); err != nil {
+			t.Fatal(err)
+		}
+	})
+	s.start(s.configureInstead(`tls.certificates = [{ cert = "cert.pem", key = "key.pem" }]`), Options{})
+	testwait.Until(t, "the log warns", func() bool { return s.lines.hasLine("cert.pem", `"message":"the certificate expired on 2000-`) })
+	awaitProblem(t, s.Server, "cert.pem")
 }
