@@ -80,6 +80,9 @@ func TestStatusOfUnreachableUsers(t *testing.T) {
 		t.Fatal(err)
 	}
 	stop()
+	if files, _ := filepath.Glob(filepath.Join(c.Server.DataDir, traceName+"*")); len(files) != 2 {
+		t.Errorf("the timelines of two shards are kept in %q", files)
+	}
 
 	c.Store.Shards = c.Store.Shards[:1]
 	n, _ = startQuiet(t, c)
