@@ -1,7 +1,9 @@
 package node
 
 import (
+	"context"
 	"errors"
+	"fmt"
 	"sync/atomic"
 	"testing"
 	"testing/synctest"
@@ -9,6 +11,8 @@ import (
 
 	"github.com/rs/zerolog"
 
+	"github.com/starling-mail/starling/cluster"
+	"github.com/starling-mail/starling/config"
 	"github.com/starling-mail/starling/eventbus"
 	"github.com/starling-mail/starling/internal/testsupport/testwait"
 	"github.com/starling-mail/starling/mailbox"
@@ -63,6 +67,126 @@ func TestSettingsReachListeners(t *testing.T) {
 			err := errors.Join(listenErr, s.Close())
 			if stop := time.Since(start); err != nil || write != want.write || stop != want.stop {
 				t.Errorf("%q: the write took %v, and the stop %v: %v", keys, write, stop, err)
+			}
+		})
+	}
+}
+
+// TestListenersShareTimeOfShutdown: their limit begins with that of the clients, and not only in Close.
+func TestListenersShareTimeOfShutdown(t *testing.T) {
+	t.Parallel()
+	c := load(t, "")
+	c.Server.GracePeriod = time.Millisecond
+	s, _ := startQuiet(t, c)
+	l := &eventbus.Listener{Scope: eventbus.Local, Delivery: eventbus.Sync}
+	l.Handle = func([]mailbox.Event) error {
+		<-t.Context().Done()
+		return nil
+	}
+	_, listenErr := s.Listen(t.Context(), l, "", "")
+	stopped, stop := context.WithCancel(t.Context())
+	stop()
+	if err := errors.Join(listenErr, s.Run(stopped, nil)); err != nil {
+		t.Fatal(err)
+	}
+	var released atomic.Bool
+	go func() {
+		s.eventListeners.PublishWrite([]mailbox.Event{{Kind: mailbox.EventCreated}})
+		released.Store(true)
+	}()
+	testwait.Until(t, "the listener no longer holds a write", released.Load)
+}
+
+// TestSettingsReachBus: they also apply to Starling's own listeners.
+func TestSettingsReachBus(t *testing.T) {
+	t.Parallel()
+	c := newTestSite(t).configure(`eventbus = { delivery = "async", queue_limit = 1 }`)
+	b := newBase(c, zerolog.Nop())
+	defer b.bus.Close(t.Context())
+	b.subscribe("own", eventbus.Sync, func([]mailbox.Event) {}, nil)
+	b.bus.Publish([]mailbox.Event{{Kind: mailbox.EventCreated}, {Kind: mailbox.EventDeleted}})
+	if b.bus.Stats().Lost == 0 {
+		t.Error("two events have not overflowed a queue for one")
+	}
+}
+
+// TestFailingListenerOnPostgres: it runs before the write returns, and its error is logged.
+func TestFailingListenerOnPostgres(t *testing.T) {
+	t.Parallel()
+	synctest.Test(t, func(t *testing.T) {
+		var log siteLog
+		c := config.Default()
+		s := &Server{Node: bareNode(c, zerolog.New(&log))}
+		s.ownListeners = true
+		defer s.Close()
+		l := &eventbus.Listener{Name: "index", Scope: eventbus.Local, Delivery: eventbus.Sync}
+		l.Handle = func([]mailbox.Event) error {
+			time.Sleep(time.Second)
+			return errors.New("no room")
+		}
+		if _, err := s.Listen(t.Context(), l, "", ""); err != nil {
+			t.Fatal(err)
+		}
+		o := storeOpener{base: s.base}.postgresOptions(c, "", nil)
+		o.Publish([]mailbox.Event{{Kind: mailbox.EventCreated}})
+		if !log.hasLine("index", "no room") {
+			t.Error("the log lacks the listener's error")
+		}
+	})
+}
+
+// TestListenerBesidePlainNode: a node without listeners publishes its deliveries for those of another one,
+// with the configured mode, lanes and codec.
+func TestListenerBesidePlainNode(t *testing.T) {
+	t.Parallel()
+	type transport struct {
+		codec     string // empty without a stream
+		selective bool
+	}
+	for setting, want := range map[string]transport{
+		`codec = "json"`:        {codec: "json"},
+		`mode = "interest"`:     {codec: "msgpack", selective: true},
+		`lanes = ["broadcast"]`: {},
+	} {
+		t.Run(setting, func(t *testing.T) {
+			t.Parallel()
+			backend, key := startFakeBackend(t, "127.0.0.1", "0"), cluster.NewKey()
+			run := func(name string, o Options, join ...string) *testSite {
+				const keys = `store.kind = "none"
+					listen = [{ address = "127.0.0.1:0", protocol = "lmtp" }]
+					upstream = [{ name = "mail", address = %q, lmtp = ":%s", tls = "none", users = ["*"] }]
+					cluster = { enabled = true, gossip = "127.0.0.1:0", stream = "127.0.0.1:0", keys_file = "keys", name = %q, join = %q, %s }`
+				s := newTestSite(t)
+				s.write("keys", key.String())
+				return s.start(s.configureInstead(fmt.Sprintf(keys, backend.imap, backend.lmtpPort(), name, join, setting)), o)
+			}
+			program := run("program", Options{Listeners: true})
+			var heard atomic.Bool
+			l := &eventbus.Listener{Scope: eventbus.Account}
+			l.Handle = func([]mailbox.Event) error {
+				heard.Store(true)
+				return nil
+			}
+			_, err := program.Listen(t.Context(), l, "user1", "")
+			program.must(err)
+
+			plain := run("plain", Options{}, program.member.GossipAddress().String())
+			testwait.Until(t, "the plain node knows of the listener", plain.hasListeners)
+			testwait.Until(t, fmt.Sprintf("the transport is %+v", want), func() bool {
+				var got transport
+				for _, m := range plain.describeCluster().Members {
+					if m.Sending {
+						got = transport{m.Codec, m.Selective}
+					}
+				}
+				return got == want
+			})
+			testwait.Until(t, "the listener hears of a delivery", func() bool {
+				plain.sendMail("user1") // repeatedly, since gossip may lose events
+				return heard.Load()
+			})
+			if want.codec == "" && program.describeCluster().Gossip.Received == 0 {
+				t.Error("the event has not come by gossip")
 			}
 		})
 	}
