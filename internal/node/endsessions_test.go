@@ -2,6 +2,7 @@ package node
 
 import (
 	"fmt"
+	"net"
 	"strings"
 	"testing"
 	"time"
@@ -139,6 +140,21 @@ func TestWritesInSessionEnds(t *testing.T) {
 			t.Errorf("it took %v, want at least %v, and less than %v", took, test.atLeast, byDefault)
 		}
 	})
+}
+
+func TestStoppingNodeTakesNoCommands(t *testing.T) {
+	t.Parallel()
+	s := runEndingSite(t)
+	writer := s.beginWrite("imap") // keeps the node running
+	beginShutdown(s)
+	testwait.Until(t, "the control socket is closed", func() bool {
+		c, err := net.Dial("unix", s.control.Addr().String())
+		if err == nil {
+			c.Close()
+		}
+		return err != nil
+	})
+	expectAnswered(s, []*endingClient{writer})
 }
 
 // TestKickEndsOverdueDelivery: only the director knows the user of a delivery.

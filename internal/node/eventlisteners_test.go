@@ -13,6 +13,8 @@ import (
 
 	"github.com/starling-mail/starling/cluster"
 	"github.com/starling-mail/starling/config"
+	"github.com/starling-mail/starling/e2e/netproxy"
+	"github.com/starling-mail/starling/e2e/testhost"
 	"github.com/starling-mail/starling/eventbus"
 	"github.com/starling-mail/starling/internal/testsupport/testwait"
 	"github.com/starling-mail/starling/mailbox"
@@ -189,5 +191,47 @@ func TestListenerBesidePlainNode(t *testing.T) {
 				t.Error("the event has not come by gossip")
 			}
 		})
+	}
+}
+
+// TestShutdownWaitsForEvents: the event of a MOVE needs a resync, which takes longer here than Close would wait.
+func TestShutdownWaitsForEvents(t *testing.T) {
+	testhost.SkipUnlessThorough(t) // each round trip takes three seconds
+	t.Parallel()
+	backend := runSite(t, "")
+	backend.addMigrant(migrant)
+	direct := backend.logInByIMAP(migrant, "correct horse")
+	direct.succeed(t, "CREATE Done")
+	direct.succeed(t, "APPEND INBOX {8+}\r\nA: b\r\n\r\n")
+	link, err := netproxy.Listen("127.0.0.1", backend.Addresses()[config.ProtocolIMAP], netproxy.Faults{})
+	backend.must(err)
+	defer link.Close()
+
+	const keys = `store.kind = "none"
+		server.grace_period = "5m"
+		upstream = [{ name = "mail", address = %q, tls = "none", users = ["*"], check_timeout = "1m" }]`
+	s := newTestSite(t)
+	s.start(s.configure(fmt.Sprintf(keys, link.Addr())), Options{Listeners: true})
+	var heard atomic.Bool
+	l := &eventbus.Listener{Scope: eventbus.Local}
+	l.Handle = func(events []mailbox.Event) error {
+		for _, e := range events {
+			if e.Change != nil && len(e.Change.Expunged) > 0 {
+				heard.Store(true)
+			}
+		}
+		return nil
+	}
+	_, err = s.Listen(t.Context(), l, "", "")
+	s.must(err)
+
+	c := s.logInByIMAP(migrant, "correct horse")
+	c.succeed(t, "SELECT INBOX")
+	link.SetDelay(1500 * time.Millisecond)
+	c.succeed(t, "UID MOVE 1 Done")
+	c.Close()
+	s.stop()
+	if !heard.Load() || s.lines.has("may miss the last changes") {
+		t.Errorf("the shutdown has not waited; the listener has the event: %t", heard.Load())
 	}
 }
