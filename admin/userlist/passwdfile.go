@@ -52,11 +52,17 @@ func (l *reading) passwdLine(line string) (u auth.ListedUser, err error) {
 			return u, err
 		}
 	}
+	if hasShellNologin(fields) {
+		fields[shellField] = ""
+		if l.o.Source {
+			u.Fields = append(u.Fields, [2]string{"the shell nologin", ""}) // so that the source warns
+		}
+	}
 	if hasMisplacedRestriction(fields) {
 		return u, errors.New("extra fields such as nologin count only after the seventh colon")
 	}
-	if len(fields) == 8 {
-		for _, f := range strings.Fields(fields[7]) {
+	if len(fields) > extraFields {
+		for _, f := range strings.Fields(fields[extraFields]) {
 			if err := l.extraField(&u, f); err != nil {
 				return u, err
 			}
@@ -68,12 +74,26 @@ func (l *reading) passwdLine(line string) (u auth.ListedUser, err error) {
 	return u, nil
 }
 
+// The positions of fields in a line.
+const (
+	uidField    = 2
+	gecosField  = 4
+	homeField   = 5
+	shellField  = 6
+	extraFields = 7
+)
+
+// hasShellNologin reports whether a complete line has nologin where a shell is to be expected: after a
+// home directory.
+func hasShellNologin(fields []string) bool {
+	return len(fields) > extraFields && fields[homeField] != "" && fields[shellField] == "nologin"
+}
+
 // hasMisplacedRestriction reports whether a line has a restriction before its extra fields.
 func hasMisplacedRestriction(fields []string) bool {
-	const uid, gecos, extra = 2, 4, 7
-	for i := uid; i < min(len(fields), extra); i++ {
+	for i := uidField; i < min(len(fields), extraFields); i++ {
 		isLast := i == len(fields)-1
-		isProse := i == gecos && !isLast && fields[i] != "nologin" && !strings.Contains(fields[i], "=")
+		isProse := i == gecosField && !isLast && fields[i] != "nologin" && !strings.Contains(fields[i], "=")
 		if hasRestriction(fields[i]) && !isProse {
 			return true
 		}

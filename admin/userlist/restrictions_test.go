@@ -12,6 +12,7 @@ func TestMistakenRestrictions(t *testing.T) {
 		"::::/usr/sbin/nologin:":     {},
 		"::fail:::":                  {},
 		"::nologin:::":               {fails: true},
+		":::/home/ada:nologin:":      {warns: true},
 		"::jobs that fail:::":        {},
 		":::::nopassword=y":          {},
 		":::::nopassword=n":          {warns: true},

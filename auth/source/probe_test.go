@@ -123,6 +123,8 @@ func TestNoPasswordOfLookup(t *testing.T) {
 		{columns: "'Y' AS nopassword, '10.0.0.0/8' AS allow_nets", password: "secret", want: auth.ErrAddress},
 		{columns: "'Y' AS nopassword, '203.0.113.0/24' AS allow_nets", password: "secret"},
 		{columns: "'Y' AS nopassword", condition: " AND {password} = 'own'", password: "own"},
+		{columns: "'Y' AS nopassword FROM (SELECT {password} AS given)", condition: " AND given = 'own'", password: "own"},
+		{columns: "'Y' AS nopassword, given FROM (SELECT {password} AS given)", password: "wrong", want: auth.ErrCredentials},
 		{columns: "'Y' AS nopassword, {password} AS userdb_key", password: "wrong", want: auth.ErrCredentials},
 		{columns: "'Y' AS nopassword, {password} = 'own' AS allowed", password: "wrong", want: auth.ErrCredentials},
 	} {

@@ -74,7 +74,7 @@ func NewSQL(o SQLOptions) (s *SQL, err error) {
 		s.db.SetConnMaxLifetime(reopenAfter)
 	}
 	s.query, s.parts = parameterize(o.Query, marker)
-	s.comparesPassword = strings.Contains(returnedPassword.ReplaceAllString(o.Query, ""), "{password}")
+	s.comparesPassword = comparesPassword(o.Query)
 	if o.ByDomain {
 		err = checkDomainQuery(o.Query)
 	} else if !slices.Contains(s.parts, "{user}") && !slices.Contains(s.parts, "{local}") {
@@ -86,8 +86,21 @@ func NewSQL(o SQLOptions) (s *SQL, err error) {
 	return s, nil
 }
 
-// returnedPassword matches a column that only repeats the client's password.
-var returnedPassword = regexp.MustCompile(`(?i)(\bSELECT|,)\s*\{password\}\s+AS\s`)
+// passwordColumn matches a column that repeats the client's password, and captures its name.
+var passwordColumn = regexp.MustCompile(`(?i)(?:\bSELECT|,)\s*\{password\}\s+AS\s+\W?(\w*)`)
+
+// comparesPassword reports whether a query does more with {password} than to return it.
+func comparesPassword(query string) bool {
+	for _, match := range passwordColumn.FindAllStringSubmatchIndex(query, -1) {
+		before, name, after := query[:match[0]], query[match[2]:match[3]], query[match[1]:]
+		inSubquery := strings.Count(before, "(") > strings.Count(before, ")")
+		inCondition := regexp.MustCompile(`(?is)\b(WHERE|ON)\b.*\b` + name + `\b`)
+		if inSubquery && name != "" && inCondition.MatchString(after) {
+			return true
+		}
+	}
+	return strings.Contains(passwordColumn.ReplaceAllString(query, ""), "{password}")
+}
 
 // unnumbered is the marker for MySQL, where each parameter is a ? without a number.
 const unnumbered = ""
