@@ -114,12 +114,12 @@ func (s *Server) hasAbandonedDeliveries() bool {
 	return earliest.After(s.lastSuccess[Operation(LMTP)]) && time.Since(earliest) < forgetAfter
 }
 
-// withHangingDeliveries makes LMTP Failing on a server that seems Full, if its deliveries hang too. Logins time
-// out on a hanging mount as they do at a process limit, and idle or relayed sessions never show the
-// difference. monitor.mu is held.
+// withHangingDeliveries makes LMTP Failing on a server that seems Full, if logins time out and deliveries hang
+// too. Idle or relayed sessions give no other sign of a hanging mount. At its process limit, Dovecot closes
+// logins instead, or does not greet. monitor.mu is held.
 func (s *Server) withHangingDeliveries(statuses []Status) []Status {
 	loginsHang := slices.ContainsFunc(statuses, func(status Status) bool {
-		return status.Service != LMTP && status.State == Full
+		return status.Service != LMTP && status.State == Full && s.services[status.Service].breaker.hasTimeout()
 	})
 	if !loginsHang {
 		return statuses

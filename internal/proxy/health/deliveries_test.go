@@ -1,6 +1,8 @@
 package health
 
 import (
+	"io"
+	"os"
 	"slices"
 	"strings"
 	"testing"
@@ -134,23 +136,27 @@ func TestBacklogAfterFailovers(t *testing.T) {
 }
 
 func TestFullServerWithHangingDeliveries(t *testing.T) {
+	timedOut := Result{Outcome: Busy, Err: os.ErrDeadlineExceeded}
+	closed := Result{Outcome: Busy, Err: io.EOF}
 	for name, tt := range map[string]struct {
-		full    bool
+		logins  Result
 		left    string
 		waiting string
 		wait    time.Duration
 		want    string
 	}{
-		"a hanging mount":        {true, "", "ada bob cat", overloadLimit, "imap full, lmtp failing"},
-		"overload":               {true, "", "ada bob cat", overloadLimit - time.Second, "imap full"},
-		"two locked mailboxes":   {true, "", "ada bob bob", overloadLimit, "imap full"},
-		"lateness alone":         {false, "", "ada bob cat", overloadLimit, ""},
-		"a trial hangs too":      {true, "ada bob cat", "dan", LateAfter, "imap full, lmtp failing"},
-		"a trial has just begun": {true, "ada bob cat", "dan", time.Second, "imap full"},
+		"a hanging mount":        {timedOut, "", "ada bob cat", overloadLimit, "imap full, lmtp failing"},
+		"a process limit":        {closed, "", "ada bob cat", overloadLimit, "imap full"},
+		"overload":               {timedOut, "", "ada bob cat", overloadLimit - time.Second, "imap full"},
+		"two locked mailboxes":   {timedOut, "", "ada bob bob", overloadLimit, "imap full"},
+		"lateness alone":         {ok, "", "ada bob cat", overloadLimit, ""},
+		"a trial hangs too":      {timedOut, "ada bob cat", "dan", LateAfter, "imap full, lmtp failing"},
+		"a trial has just begun": {timedOut, "ada bob cat", "dan", time.Second, "imap full"},
 	} {
 		t.Run(name, func(t *testing.T) {
 			withPool(t, func(t *testing.T, a, _ *Server) {
-				time.Sleep(time.Second)
+				serve(a, IMAP, tt.logins, "ada", "bob", "cat")
+				time.Sleep(retryTime)
 				for account := range strings.FieldsSeq(tt.left) {
 					a.AvoidAfterHang(account, Operation(LMTP))
 				}
@@ -158,10 +164,6 @@ func TestFullServerWithHangingDeliveries(t *testing.T) {
 					a.Waiting(LMTP, account, false)
 				}
 				time.Sleep(tt.wait)
-				if tt.full {
-					a.Connected(IMAP, busy)
-					a.Connected(IMAP, busy)
-				}
 				expect(t, a, true, tt.want)
 
 				serve(a, LMTP, ok, "eve")

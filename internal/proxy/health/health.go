@@ -6,6 +6,8 @@
 package health
 
 import (
+	"errors"
+	"net"
 	"sync"
 	"time"
 
@@ -67,6 +69,11 @@ type Result struct {
 	Err     error
 	// AtRcpt marks a reply to RCPT. A callout with other recipients shows whether the server is broken.
 	AtRcpt bool
+}
+
+func (r Result) isTimeout() bool {
+	err, ok := errors.AsType[net.Error](r.Err)
+	return ok && err.Timeout()
 }
 
 // A State is the conclusion about a service. Worse states are greater.

@@ -1,8 +1,6 @@
 package health
 
 import (
-	"errors"
-	"net"
 	"sync/atomic"
 	"time"
 
@@ -313,8 +311,7 @@ func (s *Server) seemsFrozen(now time.Time) bool {
 // isSilent reports whether a service neither greets nor answers its sessions. monitor.mu is held.
 func (s *Server) isSilent(name Service, now time.Time) bool {
 	svc := s.services[name]
-	timeout, ok := errors.AsType[net.Error](svc.last.Err)
-	return svc.attempts >= minAttempts && ok && timeout.Timeout() && now.Sub(s.lastAnswer(name)) >= frozenAfter
+	return svc.attempts >= minAttempts && svc.last.isTimeout() && now.Sub(s.lastAnswer(name)) >= frozenAfter
 }
 
 // connectionStatus judges a service by the last attempts to connect. monitor.mu is held.
