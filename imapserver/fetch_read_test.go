@@ -4,6 +4,7 @@ import (
 	"context"
 	"strings"
 	"sync/atomic"
+	"syscall"
 	"testing"
 	"testing/synctest"
 
@@ -137,7 +138,7 @@ func TestFetchDamaged(t *testing.T) {
 // A failingBodyStore cannot open some messages.
 type failingBodyStore struct {
 	mailstore.Store
-	failures map[imap.UID]mailbox.Kind
+	failures map[imap.UID]error
 }
 
 func (s *failingBodyStore) Page(ctx context.Context, box mailbox.ID, uids imap.UIDSet, fields mailstore.Fields, limit int, p *mailstore.Page) error {
@@ -145,24 +146,34 @@ func (s *failingBodyStore) Page(ctx context.Context, box mailbox.ID, uids imap.U
 }
 
 func (s *failingBodyStore) Body(ctx context.Context, box mailbox.ID, uid imap.UID) (mailstore.Body, error) {
-	if kind, fails := s.failures[uid]; fails {
-		return nil, &mailbox.Error{Kind: kind, Op: "read"}
+	if err := s.failures[uid]; err != nil {
+		return nil, err
 	}
 	return s.Store.Body(ctx, box, uid)
 }
 
+type singleBlobError struct{}
+
+func (singleBlobError) Error() string { return "archived" }
+func (singleBlobError) SingleBlob()   {}
+
 // TestFetchUnavailable: a bad sector looks like an outage, but must not hide all later mail for ever.
 func TestFetchUnavailable(t *testing.T) {
 	t.Parallel()
-	h := newHost(t, imapserver.DefaultSettings())
-	h.deliver(3, 100)
-	h.restart(&failingBodyStore{h.store, map[imap.UID]mailbox.Kind{1: mailbox.Unavailable, 2: mailbox.Corrupt}})
-	c := h.login(h.listen(imapserver.ListenerOptions{}))
-	c.ok("SELECT INBOX")
-	c.send("a FETCH 1:3 (BODY.PEEK[])\r\nb LOGOUT\r\n")
-	got := strings.Join(c.gone(), "\n")
-	if !strings.Contains(got, "* 3 FETCH") || !strings.Contains(got, "* BYE [UNAVAILABLE]") {
-		t.Errorf("got %q, want message 3 and then BYE", got)
+	for end, cause := range map[string]error{"* BYE [UNAVAILABLE]": syscall.EIO, "a NO": singleBlobError{}} {
+		h := newHost(t, imapserver.DefaultSettings())
+		h.deliver(3, 100)
+		h.restart(&failingBodyStore{h.store, map[imap.UID]error{
+			1: &mailbox.Error{Kind: mailbox.Unavailable, Err: cause},
+			2: &mailbox.Error{Kind: mailbox.Corrupt},
+		}})
+		c := h.login(h.listen(imapserver.ListenerOptions{}))
+		c.ok("SELECT INBOX")
+		c.send("a FETCH 1:3 (BODY.PEEK[])\r\nb LOGOUT\r\n")
+		got := strings.Join(c.gone(), "\n")
+		if !strings.Contains(got, "* 3 FETCH") || !strings.Contains(got, end) {
+			t.Errorf("got %q, want message 3 and then %q", got, end)
+		}
 	}
 }
 

@@ -5,6 +5,7 @@ import (
 	"errors"
 	"fmt"
 	"net/http"
+	"os"
 
 	"github.com/minio/minio-go/v7"
 
@@ -59,6 +60,9 @@ func answered(err error, code string) bool {
 func readFailure(op string, err error) error {
 	if answered(err, minio.NoSuchKey) {
 		return &mailbox.Error{Kind: mailbox.NonExistent, Op: op, Err: fmt.Errorf("blob/s3: %w", err)}
+	}
+	if resp := response(err); resp.StatusCode == http.StatusForbidden && fromObjectStore(resp) {
+		err = fmt.Errorf("%w: %w", os.ErrPermission, err)
 	}
 	return failure(op, err)
 }

@@ -2,11 +2,14 @@ package postgres
 
 import (
 	"bytes"
+	"context"
 	"errors"
+	"os"
 	"strings"
 	"testing"
 
 	"github.com/starling-mail/starling/blob"
+	"github.com/starling-mail/starling/internal/base/optional"
 	"github.com/starling-mail/starling/internal/storage/cleanup"
 	"github.com/starling-mail/starling/mailbox"
 )
@@ -89,4 +92,33 @@ func TestBucketWithoutMarker(t *testing.T) {
 
 	bucket.Store = complete
 	add(t, s, inbox, large)
+}
+
+// deniedBlobs refuses to open all blobs but one, once that is set.
+type deniedBlobs struct {
+	blob.Store
+	except *blob.ID
+}
+
+func (b *deniedBlobs) Open(ctx context.Context, id blob.ID) (blob.Blob, error) {
+	if b.except != nil && id != *b.except {
+		return nil, unavailable("open blob", os.ErrPermission)
+	}
+	return b.Store.Open(ctx, id)
+}
+
+// TestDeniedBlob: an archived object is no outage, but a revoked key is one.
+func TestDeniedBlob(t *testing.T) {
+	bucket := &deniedBlobs{Store: blobs(t)}
+	s := open(t, Options{Blobs: bucket, NoMaintenance: true})
+	_, inbox := addAccount(t, s, "ada")
+	uid := add(t, s, inbox, mail(1, 300_000))
+	for readable, want := range map[blob.ID]bool{blob.ID(s.system): true, {}: false} {
+		bucket.except = &readable
+		_, err := s.Body(t.Context(), inbox, uid)
+		_, isSingle := errors.AsType[optional.SingleBlobError](err)
+		if mailbox.KindOf(err) != mailbox.Unavailable || isSingle != want {
+			t.Errorf("got %v, want an error of a single blob = %t", err, want)
+		}
+	}
 }
