@@ -103,7 +103,9 @@ func TestOthersWriteMeanwhile(t *testing.T) {
 	defer d.Discard()
 	ctx, cancel := context.WithTimeout(t.Context(), 50*time.Millisecond)
 	defer cancel()
-	if _, err := s.Append(ctx, to, []mailstore.Incoming{{Draft: d}}); mailbox.KindOf(err) != mailbox.Unavailable {
+	_, err := s.Append(ctx, to, []mailstore.Incoming{{Draft: d}})
+	// The outcome is unknown if the time ends while the writer checks the lock. The UID below shows that nothing was stored.
+	if kind := mailbox.KindOf(err); kind != mailbox.Unavailable && kind != mailbox.Unknown {
 		t.Errorf("append to the destination: %v", err)
 	}
 	if err := s.writeFor(t.Context(), l.lock, l.op, func(t *tx) error {

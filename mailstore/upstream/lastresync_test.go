@@ -84,7 +84,8 @@ func TestEventsOfLastWrites(t *testing.T) {
 			start := time.Now()
 			c.then(s, leave)
 			same(t, name+": checked", source.ended.Load() > before, c.checked)
-			if took := time.Since(start); took < c.took || took > 2*c.took { // a resync may be under way already
+			took := time.Since(start).Truncate(short) // AwaitEvents polls at a shorter interval
+			if took < c.took || took > 2*c.took {     // a resync may be under way already
 				t.Errorf("%s: it took %v, want %v", name, took, c.took)
 			}
 			synctest.Wait()
