@@ -145,9 +145,12 @@ func TestStricterPlanWins(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		s := newSession(Running)
 		NewPlan(NodeDrain, Options{}).Add(s)
+		// If two plans check a session at the same moment, one may leave its decision to its next check.
+		const offset = CheckInterval / 2
+		pass(offset)
 		NewPlan(Reload, Options{}).Add(s)
 		pass(time.Minute)
-		s.expect(t, MinTime, MinTime+GoodbyeTime)
+		s.expect(t, offset+MinTime, offset+MinTime+GoodbyeTime)
 	})
 }
 
