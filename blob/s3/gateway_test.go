@@ -2,11 +2,13 @@ package s3_test
 
 import (
 	"bytes"
+	"errors"
 	"io"
 	"net/http"
 	"net/http/httptest"
 	"net/http/httputil"
 	"net/url"
+	"os"
 	"strings"
 	"sync/atomic"
 	"testing"
@@ -85,6 +87,40 @@ func TestGateway(t *testing.T) {
 			down.Store(false)
 			if _, err := s.Open(t.Context(), blob.NewID()); mailbox.KindOf(err) != mailbox.NonExistent {
 				t.Errorf("a missing blob: %v", err)
+			}
+		})
+	}
+}
+
+// TestDeniedObject: only the object store's own 403 says that access to a blob is refused.
+func TestDeniedObject(t *testing.T) {
+	for name, tt := range map[string]struct {
+		status int
+		body   string
+		denied bool
+	}{
+		"archived":       {http.StatusForbidden, "<Error><Code>InvalidObjectState</Code></Error>", true},
+		"access denied":  {http.StatusForbidden, "<Error><Code>AccessDenied</Code></Error>", true},
+		"gateway":        {http.StatusForbidden, "<html><body>Forbidden</body></html>", false},
+		"internal error": {http.StatusInternalServerError, "<Error><Code>InternalError</Code></Error>", false},
+	} {
+		t.Run(name, func(t *testing.T) {
+			server := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
+				if r.Method == http.MethodGet {
+					w.WriteHeader(tt.status)
+					io.WriteString(w, tt.body)
+				}
+			}))
+			t.Cleanup(server.Close)
+			s := open(t, s3.Options{
+				Endpoint: server.Listener.Addr().String(), Insecure: true, PathStyle: true,
+				Bucket: "mail", Region: "us-east-1", AccessKey: "key", SecretKey: "secret",
+				Retries: 1,
+			})
+
+			_, err := s.Open(t.Context(), blob.NewID())
+			if mailbox.KindOf(err) != mailbox.Unavailable || errors.Is(err, os.ErrPermission) != tt.denied {
+				t.Errorf("got %v; want an unavailable blob, denied: %t", err, tt.denied)
 			}
 		})
 	}
