@@ -39,6 +39,7 @@ func guessesAtTestRemote(a *Authenticator) (count int, first uint64) {
 func TestDroppedLoginsCountOnlyAfterAMiss(t *testing.T) {
 	for name, c := range map[string]struct {
 		cached, remembered bool // alice's password
+		expired            bool // the entry of the cache
 		user               string
 		passwords          []string
 		want               int
@@ -47,6 +48,7 @@ func TestDroppedLoginsCountOnlyAfterAMiss(t *testing.T) {
 		"guesses that reveal nothing": {user: "alice", passwords: []string{"a", "b"}},
 		"another user's password":     {cached: true, remembered: true, user: "bob", passwords: []string{"secret"}},
 		"a cached password":           {cached: true, user: "alice", passwords: []string{"a", "b"}, want: 2},
+		"an expired entry":            {cached: true, expired: true, user: "alice", passwords: []string{"a", "b"}},
 		"a remembered password":       {remembered: true, user: "al", passwords: []string{"a", "b"}, want: 2},
 		"retries":                     {remembered: true, user: "alice", passwords: []string{"a", "a", "a"}, want: 1},
 		"a login that has failed":     {user: "nobody", passwords: []string{"a", "b", "a"}, want: 2},
@@ -59,6 +61,9 @@ func TestDroppedLoginsCountOnlyAfterAMiss(t *testing.T) {
 			}
 			if _, err := node.Login(t.Context(), netip.Addr{}, "alice", "secret"); err != nil {
 				t.Fatal(err)
+			}
+			if c.expired {
+				time.Sleep(node.cache.life)
 			}
 			if !c.cached {
 				node.ForgetAll()
@@ -104,4 +109,18 @@ func TestWaitingLoginsHoldNoSlot(t *testing.T) {
 			}
 		})
 	}
+}
+
+func TestDelayedRefusalHoldsNoSlot(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		refusal := &RefusedError{Err: ErrCredentials, Wait: time.Minute}
+		s := newTestServer(t, func(o *Options) { o.Upstreams = &fakeUpstreams{err: refusal} })
+		released := false
+		ctx := admission.WithSlot(t.Context(), func() { released = true })
+		go s.Login(ctx, testRemote, "bob@far.example", "wrong")
+		synctest.Wait()
+		if !released {
+			t.Error("the login holds its slot")
+		}
+	})
 }

@@ -101,6 +101,7 @@ func TestSCRAM(t *testing.T) {
 		t.Fatal(err)
 	}
 	s.store.users["old@example.org"] = mailbox.User{Name: "old@example.org", Password: old, Account: mailbox.NewAccountID()}
+	s.store.users["damaged@example.org"] = mailbox.User{Name: "damaged@example.org", Password: scramPrefix + "4096,c2FsdA=="}
 	if got := s.Mechanisms(); !slices.Equal(got, []string{"PLAIN", "LOGIN", "SCRAM-SHA-256"}) {
 		t.Error(got)
 	}
@@ -115,6 +116,7 @@ func TestSCRAM(t *testing.T) {
 		{"alice", "secret", "", ErrCredentials, "wrong-password"},
 		{"nobody", "secret", "", ErrCredentials, "unknown-user"},
 		{"old", "secret", "", ErrCredentials, "no-scram-keys"},
+		{"damaged", "secret", "", ErrCredentials, "no-scram-keys"},
 		{"dora", "secret", "", ErrDisabled, ""},
 		{"dora", "wrong", "", ErrCredentials, "wrong-password"},
 	} {

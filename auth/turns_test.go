@@ -9,6 +9,7 @@ import (
 	"testing/synctest"
 	"time"
 
+	"github.com/starling-mail/starling/internal/base/admission"
 	"github.com/starling-mail/starling/internal/peers/logins"
 )
 
@@ -247,6 +248,17 @@ func TestGuardsOfTwoNodes(t *testing.T) {
 			took := time.Since(start).Truncate(time.Second)
 			if !errors.Is(err, ErrThrottled) || took != second.o.Max+leaseGrace {
 				t.Errorf("got %v after %v", err, took)
+			}
+		},
+		"a login that waits for a lease holds no slot": func(t *testing.T, first, second *throttle) {
+			guess(t, first, "alice", remote, 1)
+			time.Sleep(second.o.Max)
+			first.o.Logins.Acquire(t.Context(), lease)
+			released := false
+			ctx := admission.WithSlot(t.Context(), func() { released = true })
+			_, err := second.wait(ctx, "alice", testRemote, fingerprint{})
+			if !errors.Is(err, ErrThrottled) || !released {
+				t.Errorf("got %v, slot released: %t", err, released)
 			}
 		},
 		"a wrong password keeps its lease": func(t *testing.T, first, _ *throttle) {

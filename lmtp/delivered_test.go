@@ -2,6 +2,7 @@ package lmtp
 
 import (
 	"errors"
+	"net"
 	"slices"
 	"strings"
 	"testing"
@@ -29,5 +30,22 @@ func TestOnlyDeliveriesAreReported(t *testing.T) {
 	reportDeliveries(text, recipients, map[string]error{"full": errors.New("over quota")})
 	if want := []string{"ada hi", "bob hi"}; !slices.Equal(got, want) {
 		t.Errorf("got %q, want %q", got, want)
+	}
+}
+
+func TestDeliveryIsReportedAfterTheAnswer(t *testing.T) {
+	ln, err := net.Listen("tcp", "127.0.0.1:0")
+	if err != nil {
+		t.Fatal(err)
+	}
+	serveOn(t, ln, nil)
+	for to, want := range map[string]bool{"alice": true, "full": false} {
+		reported := false
+		delivered := func(int64, func() (message.Summary, error)) { reported = true }
+		s := forwardingTo(t, Route{Address: ln.Addr().String(), Delivered: delivered})
+		err := s.Deliver(t.Context(), to, "", strings.NewReader(testMail))
+		if (err == nil) != want || reported != want {
+			t.Errorf("%s: got %v, reported as delivered: %t", to, err, reported)
+		}
 	}
 }

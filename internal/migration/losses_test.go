@@ -6,6 +6,7 @@ import (
 	"testing"
 
 	"github.com/starling-mail/starling/config"
+	"github.com/starling-mail/starling/internal/migration/plan"
 	"github.com/starling-mail/starling/mailstore/upstream/conn"
 )
 
@@ -23,6 +24,21 @@ func TestUnreachableManageSieve(t *testing.T) {
 	s.at("claim copy", s.target, inboxWith(7, ""))
 	if r := s.migrate(); r.Outcome != Migrated || !strings.Contains(r.Sieve, "has failed for earlier users") {
 		t.Errorf("%+v", r)
+	}
+}
+
+// TestScriptWithUncheckedTarget: the result names the script, whose filters may end with the switch.
+func TestScriptWithUncheckedTarget(t *testing.T) {
+	r := newBareRun(t)
+	r.Config = new(config.Config)
+	r.Config.Proxy.ManageSieve = "127.0.0.1:1"
+	r.plan.Target = plan.Side{} // the built-in store, without a master user
+	r.script = "vacation"
+	r.checkScript(t.Context())
+	for _, want := range []string{`"vacation"`, "the target cannot be checked", "--master-user"} {
+		if !strings.Contains(r.result.Sieve, want) {
+			t.Errorf("got %q, want %q in it", r.result.Sieve, want)
+		}
 	}
 }
 

@@ -31,6 +31,9 @@ func TestMissingNames(t *testing.T) {
 		if err != nil || done.Kept != 2 || !strings.Contains(fmt.Sprint(done.Lost), want) {
 			t.Errorf("%s: the backup is %+v, %v", sql, done, err)
 		}
+		if faults := fmt.Sprint(verify(t, dir)); !strings.Contains(faults, want) {
+			t.Errorf("%s: the check of the backup finds %s", sql, faults)
+		}
 	}
 }
 

@@ -1,6 +1,7 @@
 package callout
 
 import (
+	"context"
 	"fmt"
 	"strings"
 	"testing"
@@ -54,5 +55,26 @@ func TestRun(t *testing.T) {
 		if len(got.Missing) > 0 {
 			t.Errorf("%s: a server with another storage should know %q", name, got.Missing)
 		}
+	}
+}
+
+// TestCancelledRun: the remaining candidates do not delay a shutdown, and refusals do not count.
+func TestCancelledRun(t *testing.T) {
+	ctx, cancel := context.WithCancel(t.Context())
+	defer cancel()
+	offers := 0
+	c := Callout{
+		Candidates: []Candidate{{Name: "ada"}, {Name: "bob"}, {Name: "eve"}},
+		IsRouted:   func(Candidate) bool { return true },
+		Connected:  func() []string { return nil },
+		Offer: func(string) error {
+			offers++
+			cancel()
+			return errUnknown
+		},
+	}
+	got := c.Run(ctx)
+	if offers != 1 || got.Err != nil {
+		t.Errorf("got %+v after %d offers", got, offers)
 	}
 }

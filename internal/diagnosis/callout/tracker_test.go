@@ -153,3 +153,20 @@ func TestDismissal(t *testing.T) {
 		}
 	})
 }
+
+func TestOrderOfCandidates(t *testing.T) {
+	withCallout(t, func(t *testing.T, tracker *Tracker, _ *memoryStore) {
+		now := time.Now()
+		want := []Candidate{
+			{Name: "ada", Server: server, Delivered: now.Add(-3 * time.Minute)},
+			{Name: "bob", Server: server, Delivered: now.Add(-2 * time.Minute), Refused: true},
+			{Name: "eve", Server: "other:24", Delivered: now.Add(-time.Minute)},
+			{Name: "joe", Server: "other:24", Delivered: now, Refused: true},
+		}
+		recipients := slices.Clone(want)
+		slices.Reverse(recipients)
+		if got := tracker.Candidates(server, recipients); !slices.Equal(got, want) {
+			t.Errorf("got %v, want %v", got, want)
+		}
+	})
+}

@@ -1,6 +1,8 @@
 package director
 
 import (
+	"context"
+	"errors"
 	"fmt"
 	"slices"
 	"testing"
@@ -128,6 +130,46 @@ func TestReadmittedOnAnotherNode(t *testing.T) {
 		elapse(ending.MinTime + time.Second)
 		if !readmitted.work.Ended() {
 			t.Error("the session goes on")
+		}
+	})
+}
+
+// TestDomainLeavesByOnePlan: a later decision gives its users no new plan with new deadlines.
+func TestDomainLeavesByOnePlan(t *testing.T) {
+	inBubble(t, 0, func(t *testing.T, n *network) {
+		n.configure("n1", func(s *Settings) { s.Pools[0].ByDomain = true })
+		d := n.startAll("n1")[0]
+		ada := d.mustHold(t, "ada@example.org")
+		bob := d.mustHold(t, "bob@example.org")
+		d.Decide(t.Context(), State+"pool/"+ada.Address(), Draining)
+		<-ada.Leave()
+		plan := ada.Notice().Plan()
+		d.Decide(t.Context(), Weight+"pool/b", "2")
+		elapse(time.Second)
+		if ada.Notice().Plan() != plan || bob.Notice().Plan() != plan {
+			t.Error("a user has another plan than the domain")
+		}
+	})
+}
+
+// TestWriteOnUnknownServer: a node whose pool has lost the server lets the user wait for the write.
+func TestWriteOnUnknownServer(t *testing.T) {
+	inBubble(t, 0, func(t *testing.T, n *network) {
+		n.configure("n2", func(s *Settings) { s.Pools[0].Servers = []string{"b"} })
+		nodes := n.startAll("n1", "n2")
+		nodes[0].Decide(t.Context(), Weight+"pool/a", "1000000")
+		writer := beginSession(nodes[0].mustHold(t, "ada"), ending.Writing)
+		nodes[0].Decide(t.Context(), State+"pool/a", Draining)
+		elapse(time.Minute)
+		ctx, cancel := context.WithTimeout(t.Context(), time.Second)
+		defer cancel()
+		if _, err := nodes[1].Hold(ctx, "pool", "ada"); !errors.Is(err, errWaiting) {
+			t.Errorf("during the write: got %v, want %v", err, errWaiting)
+		}
+		writer.work.Set(0)
+		elapse(time.Second)
+		if got := holdWithin(t, 3*movePause, nodes[1], "ada").Address(); got != "b" {
+			t.Errorf("after the write: got the server %s, want b", got)
 		}
 	})
 }

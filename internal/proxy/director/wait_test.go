@@ -1,7 +1,11 @@
 package director
 
 import (
+	"context"
+	"errors"
+	"path/filepath"
 	"sync"
+	"sync/atomic"
 	"testing"
 	"testing/synctest"
 	"time"
@@ -35,6 +39,50 @@ func TestLoginsOfOneUserWaitTogether(t *testing.T) {
 		}
 		if got := d.Held(); len(got) != 0 {
 			t.Errorf("after all logouts, the node holds %v", got)
+		}
+	})
+}
+
+// TestLoginGoesOnAfterLastRelease: it waits for a leaving user no longer than the old session lasts.
+func TestLoginGoesOnAfterLastRelease(t *testing.T) {
+	inBubble(t, 0, func(t *testing.T, n *network) {
+		d := n.startAll("n1")[0]
+		old := d.mustHold(t, "ada")
+		d.Decide(t.Context(), State+"pool/"+old.Address(), Draining)
+		<-old.Leave()
+		d.Decide(t.Context(), State+"pool/"+old.Address(), "")
+		const rest = maxWait / 10
+		time.AfterFunc(rest, old.Release)
+		start := time.Now()
+		d.mustHold(t, "ada")
+		if took := time.Since(start); took != rest {
+			t.Errorf("the login took %v, want %v", took, rest)
+		}
+	})
+}
+
+// TestSuspensionDuringWait: a login that wakes before any timer relies on no expired consent.
+func TestSuspensionDuringWait(t *testing.T) {
+	inBubble(t, 0, func(t *testing.T, n *network) {
+		var suspended atomic.Int64
+		n.configure("n1", voters("n1"))
+		d := mustNew(t, Options{
+			Settings:  n.settings["n1"],
+			Peers:     peers{n, "n1"},
+			Clock:     func() time.Duration { return bubbleClock() + time.Duration(suspended.Load()) },
+			LeaseFile: filepath.Join(n.folder, "n1"),
+		})
+		n.change(func() { n.nodes["n1"] = d })
+		elapse(2 * lease)
+		d.mustHold(t, "ada")
+		synctest.Wait()
+		ctx, cancel := context.WithCancel(t.Context())
+		cancel()
+		suspended.Store(int64(lease))
+		d.mu.Lock()
+		defer d.mu.Unlock()
+		if err := d.wait(ctx, maxWait, nil); !errors.Is(err, errNoMajority) {
+			t.Errorf("got %v, want %v", err, errNoMajority)
 		}
 	})
 }
