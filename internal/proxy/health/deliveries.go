@@ -124,12 +124,8 @@ func (s *Server) withHangingDeliveries(statuses []Status) []Status {
 	if !loginsHang {
 		return statuses
 	}
-	minAge, needed := overloadLimit, minAccounts
-	if s.hasAbandonedDeliveries() {
-		minAge, needed = LateAfter, 1
-	}
-	_, accounts := s.unansweredDeliveries(minAge)
-	if len(accounts) < needed {
+	_, accounts := s.unansweredDeliveries(overloadLimit)
+	if len(accounts) < minAccounts {
 		return statuses
 	}
 	hanging := Status{Service: LMTP, State: Failing, Accounts: accounts, Err: errDeliveriesHang}

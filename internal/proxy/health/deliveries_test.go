@@ -145,13 +145,13 @@ func TestFullServerWithHangingDeliveries(t *testing.T) {
 		wait    time.Duration
 		want    string
 	}{
-		"a hanging mount":        {timedOut, "", "ada bob cat", overloadLimit, "imap full, lmtp failing"},
-		"a process limit":        {closed, "", "ada bob cat", overloadLimit, "imap full"},
-		"overload":               {timedOut, "", "ada bob cat", overloadLimit - time.Second, "imap full"},
-		"two locked mailboxes":   {timedOut, "", "ada bob bob", overloadLimit, "imap full"},
-		"lateness alone":         {ok, "", "ada bob cat", overloadLimit, ""},
-		"a trial hangs too":      {timedOut, "ada bob cat", "dan", LateAfter, "imap full, lmtp failing"},
-		"a trial has just begun": {timedOut, "ada bob cat", "dan", time.Second, "imap full"},
+		"a hanging mount":          {timedOut, "", "ada bob cat", overloadLimit, "imap full, lmtp failing"},
+		"a process limit":          {closed, "", "ada bob cat", overloadLimit, "imap full"},
+		"overload":                 {timedOut, "", "ada bob cat", overloadLimit - time.Second, "imap full"},
+		"two locked mailboxes":     {timedOut, "", "ada bob bob", overloadLimit, "imap full"},
+		"lateness alone":           {ok, "", "ada bob cat", overloadLimit, ""},
+		"the trials hang too":      {timedOut, "ada bob cat", "dan fay gus", overloadLimit, "imap full, lmtp failing"},
+		"a slow mail after repair": {timedOut, "ada bob cat", "dan", overloadLimit, "imap full"},
 	} {
 		t.Run(name, func(t *testing.T) {
 			withPool(t, func(t *testing.T, a, _ *Server) {
