@@ -6,7 +6,6 @@ import (
 	"database/sql"
 	"errors"
 	"fmt"
-	"regexp"
 	"slices"
 	"strconv"
 	"strings"
@@ -84,22 +83,6 @@ func NewSQL(o SQLOptions) (s *SQL, err error) {
 		return nil, errors.Join(fmt.Errorf("query: %w", err), s.db.Close())
 	}
 	return s, nil
-}
-
-// passwordColumn matches a column that repeats the client's password, and captures its name.
-var passwordColumn = regexp.MustCompile(`(?i)(?:\bSELECT|,)\s*\{password\}\s+AS\s+\W?(\w*)`)
-
-// comparesPassword reports whether a query does more with {password} than to return it.
-func comparesPassword(query string) bool {
-	for _, match := range passwordColumn.FindAllStringSubmatchIndex(query, -1) {
-		before, name, after := query[:match[0]], query[match[2]:match[3]], query[match[1]:]
-		inSubquery := strings.Count(before, "(") > strings.Count(before, ")")
-		inCondition := regexp.MustCompile(`(?is)\b(WHERE|ON)\b.*\b` + name + `\b`)
-		if inSubquery && name != "" && inCondition.MatchString(after) {
-			return true
-		}
-	}
-	return strings.Contains(passwordColumn.ReplaceAllString(query, ""), "{password}")
 }
 
 // unnumbered is the marker for MySQL, where each parameter is a ? without a number.
