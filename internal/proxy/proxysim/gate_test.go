@@ -37,6 +37,7 @@ type gate struct {
 	mailbox     string // the selected one, or ""
 	uidValidity uint32 // of this mailbox; 0 unless the server has opened it
 	exists      uint32 // the number of its messages that the server has reported
+	uidNext     uint32 // the least UIDNEXT that follows from these reports
 	lastTag     string // the connection ends instead of this command
 	replies     string // see delayReplies
 	stalled     bool   // see stall

@@ -32,8 +32,12 @@ func (g *gate) countMessages(text string) (end int) {
 		switch {
 		case !isUntagged:
 			continue
+		case strings.HasPrefix(response, "OK [UIDNEXT "): // after the EXISTS of SELECT
+			fmt.Sscanf(rest, "[UIDNEXT %d]", &g.uidNext)
+			continue
 		case rest == "EXISTS":
 			count, _ := strconv.Atoi(first)
+			g.uidNext += uint32(count) - g.exists
 			g.exists = uint32(count)
 		case rest == "EXPUNGE":
 			g.exists--
@@ -58,6 +62,9 @@ func (g *gate) withHighestModSeq(text string, position int) string {
 	}
 	info := g.backend.lookup(g.account, g.mailbox)
 	if info.UIDValidity != g.uidValidity || info.Counts.Messages != g.exists {
+		return text
+	}
+	if uint32(info.Counts.UIDNext) != g.uidNext { // a MOVE within the mailbox keeps the number of messages
 		return text
 	}
 	code := fmt.Sprintf("* OK [HIGHESTMODSEQ %d] Highest\r\n", info.ModSeq)
