@@ -3,8 +3,11 @@
 package proxy
 
 import (
+	"errors"
+	"io"
 	"os"
 	"path/filepath"
+	"syscall"
 	"testing"
 
 	"github.com/starling-mail/starling/e2e"
@@ -33,12 +36,23 @@ func TestProxyIndexLost(t *testing.T) {
 		}
 	}
 	refused := 0
+	reconnected := false
 	for range 20 {
 		for _, command := range []string{`STORE 1 +FLAGS (\Flagged)`, "STATUS INBOX (MESSAGES)", `STORE 1 -FLAGS (\Flagged)`} {
-			if _, err := c.Try(command); err != nil {
-				t.Log(command, err)
-				refused++
+			_, err := c.Try(command)
+			if err == nil {
+				continue
 			}
+			t.Log(command, err)
+			// The new index has lower mod-sequences. If the node sees them, it ends the session.
+			ended := errors.Is(err, io.EOF) || errors.Is(err, syscall.ECONNRESET) || errors.Is(err, syscall.EPIPE)
+			if ended && !reconnected {
+				reconnected = true
+				c = e2e.RawLogin(t, n.IMAP)
+				c.Command(t, "SELECT INBOX")
+				continue
+			}
+			refused++
 		}
 	}
 	if refused > 3 {
