@@ -14,9 +14,15 @@ var passwordColumn = regexp.MustCompile(`(?i)(?:\bSELECT|,)\s*\{password\}\s+AS\
 // These match the text around a column that is selected as it is.
 var (
 	beforeColumn = regexp.MustCompile(`(?is)\bSELECT\b(\s+DISTINCT|.*,)?\s*$`)
-	afterColumn  = regexp.MustCompile(`(?i)^\s*(,|FROM\b)`)
-	columnAlias  = regexp.MustCompile(`(?i)\bAS\s+\w+`)
+	afterColumn  = regexp.MustCompile(`(?i)^(\s+\w+)?\s*(,|\bFROM\b)`)
+	columnAlias  = regexp.MustCompile(`(?i)\bAS\s+(\w+|'\w+')`)
 )
+
+// beforeTable matches the text before a query whose rows are the result or a table, and no operand.
+var beforeTable = regexp.MustCompile(`(?i)^$|\b(FROM|JOIN|AS)\s*\($`)
+
+// stringOrComment matches the text in which a word names no column.
+var stringOrComment = regexp.MustCompile(`(?s)'[^']*'|--[^\n]*|/\*.*?\*/`)
 
 // comparesPassword reports whether a query does more with {password} than to return it.
 func comparesPassword(query string) bool {
@@ -35,11 +41,12 @@ func comparesPassword(query string) bool {
 func usesColumn(query, name string) bool {
 	query = strings.NewReplacer(`"`, "", "`", "").Replace(query)
 	query = columnAlias.ReplaceAllString(query, "")
+	query = stringOrComment.ReplaceAllString(query, " ")
 	column := regexp.MustCompile(`(?i)(\w+\.)?\b` + name + `\b`)
 	for _, match := range column.FindAllStringIndex(query, -1) {
 		start, _ := innermostPart(query, match[0])
-		isReturned := beforeColumn.MatchString(query[start:match[0]]) && afterColumn.MatchString(query[match[1]:])
-		if !isReturned {
+		isSelected := beforeColumn.MatchString(query[start:match[0]]) && afterColumn.MatchString(query[match[1]:])
+		if !isSelected || !beforeTable.MatchString(query[:start]) {
 			return true
 		}
 	}

@@ -21,6 +21,11 @@ var passwordQueries = []struct {
 	{withGiven + "SELECT CASE WHEN secret <> given THEN 1 END AS nologin FROM u, i", true},
 	{"SELECT secret = given AS nopassword FROM u, (SELECT {password} AS given) i", true},
 	{"SELECT 1 FROM u JOIN (SELECT {user} AS name, {password} AS secret) i USING (name, secret)", true},
+	{withGiven + "SELECT 1 FROM u WHERE secret = (SELECT given FROM i)", true},
+	{withGiven + "SELECT 1 FROM u WHERE hash = crypt((SELECT given FROM i), hash)", true},
+	{withGiven + "SELECT 1 FROM u WHERE (login, secret) IN (SELECT name, given FROM i)", true},
+	{withGiven + "SELECT '--' FROM u, i -- the user's row\nWHERE secret = given AND active = 'Y'", true},
+	{withGiven + "SELECT given = 'own' AS nopassword FROM i", true},
 
 	{"SELECT host FROM u WHERE name = {user}", false},
 	{"SELECT {password} AS pass FROM u WHERE pass <> ''", false},
@@ -29,6 +34,9 @@ var passwordQueries = []struct {
 	{"WITH i AS (SELECT {password} AS plain FROM u WHERE name = lower({user})) SELECT 1, plain FROM i", false},
 	{"SELECT * FROM (SELECT {password} AS pass FROM u WHERE u.pass IS NOT NULL) i", false},
 	{"SELECT NULL AS password, i.password AS pass FROM (SELECT {password} AS password) i", false},
+	{"SELECT NULL AS 'password', password pass FROM (SELECT {password} AS password) i", false},
+	{withGiven + "SELECT /* given */ given FROM i -- given is passed on", false},
+	{withGiven + ", j AS (SELECT given FROM i) SELECT given FROM j", false},
 }
 
 func TestComparesPassword(t *testing.T) {
