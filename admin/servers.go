@@ -52,14 +52,17 @@ type UpstreamServer struct {
 // A ServerProblem is a service of a server that does not work for a node.
 type ServerProblem struct {
 	Node string `json:"node"`
-	// Service is imap, imap commands, lmtp, pop3, managesieve or submission.
+	// Service is imap, imap commands, lmtp, pop3, managesieve or submission; or INBOX with ServerReplaced.
 	Service string `json:"service"`
-	State   string `json:"state"` // ServerFull, failing or unreachable
+	State   string `json:"state"` // ServerFull, ServerReplaced, failing or unreachable
 	Error   string `json:"error"` // the last failure
 }
 
 // ServerFull is the state of a service that serves its sessions, but accepts no new ones.
 const ServerFull = "full"
+
+// ServerReplaced is the state of INBOX at a server on which several users have got a new one.
+const ServerReplaced = "replaced"
 
 // A UserServer is the server of one user.
 type UserServer struct {
@@ -76,6 +79,8 @@ type UserServer struct {
 // connected again.
 type Decided struct {
 	Unanswered []string `json:"unanswered,omitempty"`
+	// Warning names a problem that the decision has not ended.
+	Warning string `json:"warning,omitempty"`
 }
 
 func (s *Service) director() (Director, error) {

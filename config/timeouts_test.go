@@ -9,7 +9,7 @@ import (
 func TestTimeoutsWithTwoDefaults(t *testing.T) {
 	const upstream = "[[upstream]]\nname='a'\nusers=['*']\naddress='127.0.0.1'\n"
 	for text, want := range map[string][4]time.Duration{
-		"": {10 * time.Minute, time.Minute, 5 * time.Minute, time.Minute},
+		"": {10 * time.Minute, 2 * time.Minute, 5 * time.Minute, time.Minute},
 		"response_timeout='10m'\n[imap]\nwrite_timeout='5m'": {10 * time.Minute, 10 * time.Minute, 5 * time.Minute, 5 * time.Minute},
 		"response_timeout='1s'\n[imap]\nwrite_timeout='1s'":  {time.Second, time.Second, time.Second, time.Second},
 	} {

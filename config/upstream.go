@@ -161,11 +161,11 @@ type Upstream struct {
 	LoginTimeout time.Duration `toml:"login_timeout" default:"30s" min:"100ms" max:"10m"`
 	// How long Starling waits for the next data of any response other than that to a login. The
 	// client is then disconnected, and its command is not repeated. Unless you set this key, NOOP,
-	// CHECK, the end of IDLE and the node's own commands wait only one minute.
+	// CHECK, the end of IDLE and the node's own commands wait only two minutes.
 	ResponseTimeout time.Duration `toml:"response_timeout" default:"10m" min:"100ms" max:"1h" also:"BackgroundTimeout"`
 	// BackgroundTimeout is for the node's own commands: ResponseTimeout if the file has that key, or else
-	// a minute.
-	BackgroundTimeout time.Duration `toml:"-" default:"1m"`
+	// two minutes.
+	BackgroundTimeout time.Duration `toml:"-" default:"2m"`
 	// How long Starling waits for the backend to read a command.
 	WriteTimeout time.Duration `toml:"write_timeout" default:"30s" min:"100ms" max:"1h"`
 	// How long Starling keeps a connection on which nothing is acknowledged any more, for example

@@ -101,6 +101,9 @@ func serverSubject(v *visit) (string, error) {
 // setServer changes the state of a server, and returns a notice that begins with done.
 func (v *visit) setServer(state, done string) (string, error) {
 	d, err := do(v, admin.ChangeServer{Server: v.field("server"), State: &state})
+	if d.Warning != "" {
+		done += " " + d.Warning
+	}
 	return done + unreached(d), err
 }
 

@@ -3,6 +3,7 @@ package lmtp
 import (
 	"context"
 	"crypto/tls"
+	"errors"
 	"fmt"
 	"net"
 	"slices"
@@ -132,10 +133,21 @@ func (r recipient) forwarded() string {
 // hops are the connections for one message, by address.
 type hops map[string]*hop
 
+// admit returns the reason why a recipient may not be offered to its server now, or nil.
+func (h hops) admit(r *Route) error {
+	err := r.admit(false)
+	next := h[r.Address]
+	// The mail occupies its connection anyway, and only its delivery can show that the server works.
+	if next != nil && len(next.accepted) > 0 && errors.Is(err, lmtpreply.ErrSlowServer) {
+		return nil
+	}
+	return err
+}
+
 // add asks the recipient's server whether it accepts the recipient. The server's own refusal is the
 // error.
 func (h hops) add(ctx context.Context, s *Server, t trace, r recipient) error {
-	if err := r.route.admit(false); err != nil {
+	if err := h.admit(r.route); err != nil {
 		r.route.release()
 		return &mailbox.Error{Kind: mailbox.Unavailable, Op: "pass mail on to " + r.route.Address, Err: err}
 	}

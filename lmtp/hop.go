@@ -318,7 +318,8 @@ func (h *hop) send(m mail) map[string]error {
 			h.end(err) // LMTP cannot withdraw a single recipient
 		}
 	}
-	mayWrite := h.work.Set(ending.Running | ending.Writing)
+	h.work.Touch(time.Now())
+	mayWrite := h.work.Set(ending.Running | ending.Writing | ending.Delivering)
 	if !mayWrite {
 		h.end(errLost)
 	}
@@ -336,6 +337,7 @@ func (h *hop) send(m mail) map[string]error {
 		// After the end of the hop, a late reply could be taken for that of the next recipient.
 		err = context.Cause(h.ctx)
 		if err == nil {
+			h.work.Touch(time.Now())
 			answered := beginWait(h.accepted[i:]...)
 			_, err = h.reply(2)
 			answered()

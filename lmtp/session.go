@@ -5,11 +5,14 @@ import (
 	"errors"
 	"io"
 	"sync"
+	"time"
 
 	"github.com/emersion/go-smtp"
 	"github.com/rs/zerolog"
 
 	"github.com/starling-mail/starling/internal/base/ending"
+	"github.com/starling-mail/starling/internal/base/pause"
+	"github.com/starling-mail/starling/internal/diagnosis/lmtpreply"
 	"github.com/starling-mail/starling/internal/diagnosis/stage"
 	"github.com/starling-mail/starling/internal/proxy/gate"
 	"github.com/starling-mail/starling/mailbox"
@@ -109,6 +112,43 @@ func (s *session) Rcpt(to string, _ *smtp.RcptOptions) error {
 	s.conn.tapRecipient(to)
 	pending := s.beginDelivery(to)
 	defer pending.Cancel() // DATA decides about an accepted recipient
+	r, err := s.awaitRecipient(to)
+	if err != nil {
+		pending.End(s.deliveryResult(err))
+		s.srv.answered(err)
+		s.refused(to, sentAs{}, err)
+		r.address = to
+		s.keepRefusal("RCPT", r, err)
+		return s.srv.status(err)
+	}
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	s.tx.recipients = append(s.tx.recipients, r)
+	return nil
+}
+
+// retryInterval is the pause between the attempts for a recipient whose server is slow.
+const retryInterval = time.Second
+
+// awaitRecipient repeats tryRecipient while the server is slow, because an MTA would retry only after minutes.
+// Between the attempts the user is free to move. A node that is stopping leaves the mail to the others.
+func (s *session) awaitRecipient(to string) (recipient, error) {
+	began := time.Now()
+	for {
+		r, err := s.tryRecipient(to)
+		if !errors.Is(err, lmtpreply.ErrSlowServer) || time.Since(began) >= ending.MaxStoragePause {
+			return r, err
+		}
+		closed := pause.Sleep(s.ctx, retryInterval)
+		if closed != nil || s.conn.work.Planned() {
+			return r, err
+		}
+	}
+}
+
+// tryRecipient finds a recipient, and asks its server or the store. Without an error, the caller must end
+// the recipient's visit.
+func (s *session) tryRecipient(to string) (recipient, error) {
 	ctx, visit := s.srv.o.Gate.Delivery(s.ctx)
 	tx := s.transaction()
 	envelope := trace{from: tx.from, utf8: tx.utf8, via: tx.via}
@@ -127,17 +167,8 @@ func (s *session) Rcpt(to string, _ *smtp.RcptOptions) error {
 	}
 	if err != nil {
 		visit.End()
-		pending.End(s.deliveryResult(err))
-		s.srv.answered(err)
-		s.refused(to, sentAs{}, err)
-		r.address = to
-		s.keepRefusal("RCPT", r, err)
-		return s.srv.status(err)
 	}
-	s.mu.Lock()
-	defer s.mu.Unlock()
-	s.tx.recipients = append(s.tx.recipients, r)
-	return nil
+	return r, err
 }
 
 // Data is never called, because go-smtp calls LMTPData for LMTP.

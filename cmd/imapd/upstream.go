@@ -40,7 +40,8 @@ BACKEND is UPSTREAM/ADDRESS as in "imapd upstream list", or any part of it that 
 		a.upstreamState("down", stateDown, "Take a backend out of use immediately",
 			"Its users are moved to the other backends, all at once."),
 		a.upstreamState("up", stateUp, "Put a backend back into use",
-			"Users who are logged in stay where they are. New logins use the backend again."),
+			"Users who are logged in stay where they are. New logins use the backend again.\n\n"+
+				"On a backend that is already in use, it ends the reports of replaced INBOXes and of refused recipients."),
 		a.upstreamWeight())
 }
 
@@ -143,7 +144,7 @@ func serverFaults(servers []admin.UpstreamServer) (faults, warnings []string) {
 		}
 		for _, p := range u.Problems {
 			text := fmt.Sprintf("%s: %s is %s for %s (%s)", name, p.Service, p.State, p.Node, p.Error)
-			if p.State == admin.ServerFull {
+			if p.State == admin.ServerFull || p.State == admin.ServerReplaced {
 				warnings = append(warnings, text)
 			} else {
 				faults = append(faults, text)
@@ -297,10 +298,14 @@ with 100, which is the default. Users who are logged in stay where they are.`,
 // decide carries out a decision, and names the nodes that do not know it yet.
 func (a *app) decide(o admin.Operation[admin.Decided]) error {
 	d, err := do(a, o)
-	if err == nil {
-		a.warnOfUnanswered(d.Unanswered)
+	if err != nil {
+		return err
 	}
-	return err
+	a.warnOfUnanswered(d.Unanswered)
+	if d.Warning != "" {
+		fmt.Fprintln(a.stderr, "warning:", d.Warning)
+	}
+	return nil
 }
 
 func (a *app) warnOfUnanswered(nodes []string) {

@@ -9,7 +9,6 @@ import (
 	"time"
 
 	"github.com/starling-mail/starling/admin"
-	"github.com/starling-mail/starling/internal/base/hostport"
 	"github.com/starling-mail/starling/internal/base/pause"
 	"github.com/starling-mail/starling/internal/diagnosis/callout"
 	"github.com/starling-mail/starling/internal/diagnosis/lmtpreply"
@@ -192,12 +191,10 @@ func (n *storeStage) findExistingRecipient(ctx context.Context, name string) (ma
 	return mailstore.Recipient{User: user}, n.proxy.RefuseElsewhere(name, user, err)
 }
 
-// dismissRefusal ends the verdict about the server that an administrator has named, and reports whether
-// there was one. The server need not be in a pool.
-func (s servers) dismissRefusal(ctx context.Context, out *admin.Decided, name string) (found bool, err error) {
-	for _, b := range s.proxy.Backends() {
-		names := []string{serverID(b.Upstream(), b.Address()), b.Address(), hostport.Host(b.Address())}
-		if !slices.Contains(names, name) || !s.director.RefusesAll(b.LMTPAddress()) {
+// dismissRefusal ends the verdicts about some servers, and reports whether there was one.
+func (s servers) dismissRefusal(ctx context.Context, out *admin.Decided, backends []proxy.Backend) (found bool, err error) {
+	for _, b := range backends {
+		if !s.director.RefusesAll(b.LMTPAddress()) {
 			continue
 		}
 		found = true

@@ -9,6 +9,7 @@ import (
 
 	"github.com/starling-mail/starling/admin"
 	"github.com/starling-mail/starling/config"
+	"github.com/starling-mail/starling/internal/base/hostport"
 	"github.com/starling-mail/starling/internal/proxy"
 	"github.com/starling-mail/starling/internal/proxy/director"
 	"github.com/starling-mail/starling/internal/proxy/placement"
@@ -97,14 +98,21 @@ func upstreamName(u *config.Upstream) string {
 // Change implements admin.Director.
 func (s servers) Change(ctx context.Context, o admin.ChangeServer) (out admin.Decided, err error) {
 	name, notInPool := s.fullName(o.Server)
-	// After maintenance, "up" does not say that the refused users were removed on purpose. Nor does its
-	// repetition on the other nodes.
+	// After maintenance, "up" does not say that users were removed or INBOXes replaced on purpose. Nor does
+	// its repetition on the other nodes.
 	inUse := notInPool != nil || s.director.InUse(name) && !s.director.JustReturned(name)
-	if o.State != nil && *o.State == serverUp && inUse {
-		dismissed, err := s.dismissRefusal(ctx, &out, cmp.Or(name, o.Server))
+	isUp := o.State != nil && *o.State == serverUp
+	if isUp && inUse {
+		backends := s.backendsNamed(cmp.Or(name, o.Server))
+		hadReplacedInboxes := s.dismissReplacedInboxes(ctx, backends)
+		hadRefusal, err := s.dismissRefusal(ctx, &out, backends)
+		dismissed := hadReplacedInboxes || hadRefusal
 		if err != nil || dismissed && notInPool != nil {
 			return out, err
 		}
+	}
+	if isUp && !inUse && s.director.ReplacesInboxes(name) {
+		out.Warning = replacedInboxesWarning(name)
 	}
 	if notInPool != nil {
 		return out, notInPool
@@ -197,6 +205,14 @@ func (s servers) fullName(name string) (string, error) {
 		return found[0], nil
 	}
 	return "", refuseServer("%q can be %s", name, strings.Join(found, " or "))
+}
+
+// backendsNamed returns the servers that an administrator may mean. They need not be in a pool.
+func (s servers) backendsNamed(name string) []proxy.Backend {
+	return slices.DeleteFunc(s.proxy.Backends(), func(b proxy.Backend) bool {
+		names := []string{serverID(b.Upstream(), b.Address()), b.Address(), hostport.Host(b.Address())}
+		return !slices.Contains(names, name)
+	})
 }
 
 // movedKey returns the key of the decision that gives an account of a pool its server. It concerns all

@@ -95,6 +95,7 @@ func (n *Node) serverStats() map[string]admin.UpstreamServer {
 			list[name] = one
 		}
 	}
+	n.addReplacedInboxes(list)
 	return list
 }
 

@@ -109,14 +109,14 @@ func TestLateLogin(t *testing.T) {
 	}
 }
 
-// TestHangingDeliveriesDeferMail: a mail whose recipient was admitted goes on.
-func TestHangingDeliveriesDeferMail(t *testing.T) {
+// TestHangingDeliveriesHoldMailBack: a mail whose recipient was admitted goes on.
+func TestHangingDeliveriesHoldMailBack(t *testing.T) {
 	withQuietPool(t, func(t *testing.T, p *testProxy, _ *health.Server) {
 		for i := range 4 {
 			route, err := p.DeliveryRoute(t.Context(), fmt.Sprintf("user%d@example.org", i))
 			must(t, err)
 			defer route.Done()
-			if err := route.Admit(false); (err != nil) != (i == 3) {
+			if err := route.Admit(false); errors.Is(err, lmtpreply.ErrSlowServer) != (i == 3) {
 				t.Errorf("while %d deliveries hang: got %v", i, err)
 			}
 			must(t, route.Admit(true))
@@ -124,6 +124,33 @@ func TestHangingDeliveriesDeferMail(t *testing.T) {
 			time.Sleep(health.LateAfter)
 		}
 	})
+}
+
+func TestLatenessOfDeliveries(t *testing.T) {
+	for name, tt := range map[string]struct {
+		accepted, queued bool
+		wait             time.Duration
+		failures         int
+	}{
+		"RCPT":                     {wait: health.LateAfter, failures: 1},
+		"a slow mailbox":           {accepted: true, wait: 119 * time.Second},
+		"a hanging mailbox":        {accepted: true, wait: 2 * time.Minute, failures: 1},
+		"behind another recipient": {accepted: true, queued: true, wait: 2 * time.Minute},
+	} {
+		withQuietPool(t, func(t *testing.T, p *testProxy, server *health.Server) {
+			route, err := p.DeliveryRoute(t.Context(), "ada@example.org")
+			must(t, err)
+			defer route.Done()
+			if tt.accepted {
+				route.Accepted()
+			}
+			route.Waiting(tt.queued)
+			time.Sleep(tt.wait)
+			if got := server.OwnFailures(); len(got) != tt.failures {
+				t.Errorf("%s: got %+v", name, got)
+			}
+		})
+	}
 }
 
 func TestRefusalAwaitsRunningCallout(t *testing.T) {
@@ -167,7 +194,7 @@ func TestLikelyLMTPAddress(t *testing.T) {
 	}
 }
 
-// TestMailBehindHangingDelivery: it is deferred while its user fails over, and then gets the other server.
+// TestMailBehindHangingDelivery: it is held back while its user fails over, and then gets the other server.
 func TestMailBehindHangingDelivery(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		const ada = "ada@example.org"
@@ -178,12 +205,12 @@ func TestMailBehindHangingDelivery(t *testing.T) {
 		hanging.Began()
 		hanging.Waiting(false)
 		for range 2 {
-			p.Health().Server("mail", hanging.Address).HandshakeFailed(health.POP3, health.Result{Outcome: health.Failed})
+			p.Health().Server("mail", hanging.Address).HandshakeFailed(health.IMAP, health.Result{Outcome: health.Failed})
 		}
 		time.Sleep(health.LateAfter + time.Second)
 
 		_, err = p.DeliveryRoute(t.Context(), ada)
-		if !errors.Is(err, lmtpreply.ErrDeferred) || !isUnavailable(err) {
+		if !errors.Is(err, lmtpreply.ErrDeferred) || !errors.Is(err, lmtpreply.ErrSlowServer) || !isUnavailable(err) {
 			t.Errorf("during the failover: got %v", err)
 		}
 		hanging.Done()

@@ -270,7 +270,12 @@ func (p *Proxy) observeDelivery(ctx context.Context, r *Route, route *lmtp.Route
 	}
 	if r.hold != nil {
 		route.Failed = func() { p.director.Check(ctx, r.hold, health.LMTP) }
-		route.Waiting = func(queued bool) func() { return server.Waiting(health.LMTP, account, queued) }
+		route.Waiting = func(queued bool) func() {
+			if queued { // the delay is another recipient's
+				return func() {}
+			}
+			return server.Waiting(health.LMTP, account, accepted)
+		}
 		reportLateGreeting(server, account, route)
 	}
 }

@@ -54,14 +54,18 @@ func (p *Proxy) DeliveryRoute(ctx context.Context, name string) (*lmtp.Route, er
 // maxFailoverWait is enough for the failover of a user without running work.
 const maxFailoverWait = 2 * time.Second
 
-// deliveryRoute is Route for a delivery. Mail that waited behind a hanging one would occupy the MTA's
-// connections too, so it is deferred.
+// deliveryRoute is Route for a delivery. Mail behind a hanging one occupies the MTA's connections too, so it
+// waits no longer than the server's other mail.
 func (p *Proxy) deliveryRoute(ctx context.Context, u *config.Upstream, name string) (*Route, error) {
 	login := withoutClient(name, protocolLMTP)
-	if len(u.Servers) == 0 || !p.director.LeavesAfterHang(u.Name, p.likelyPoolKey(u, name)) {
+	if len(u.Servers) == 0 {
 		return p.Route(ctx, login)
 	}
-	ctx, cancel := context.WithTimeoutCause(ctx, maxFailoverWait, lmtpreply.ErrDeferred)
+	reason := p.director.LeavesAfterHang(u.Name, p.likelyPoolKey(u, name))
+	if reason == nil {
+		return p.Route(ctx, login)
+	}
+	ctx, cancel := context.WithTimeoutCause(ctx, maxFailoverWait, fmt.Errorf("%w: %w", lmtpreply.ErrDeferred, reason))
 	defer cancel()
 	return p.Route(ctx, login)
 }

@@ -9,6 +9,9 @@ const (
 	MinTime = 5 * time.Second
 	// GoodbyeTime is how long a connection may take for its last answer and its goodbye.
 	GoodbyeTime = 500 * time.Millisecond
+	// MaxStoragePause is how long a backend's storage may pause before it counts as hanging. The grace period
+	// of an NFS server is 90 seconds.
+	MaxStoragePause = 2 * time.Minute
 )
 
 // A Cause is an operation that ends sessions.
@@ -36,6 +39,8 @@ type policy struct {
 	// awaits are the activities that may outlast the grace period. With Running, no connection is ever
 	// closed by force.
 	awaits Activity
+	// replyWait is the silence up to which Delivering may outlast the grace period.
+	replyWait time.Duration
 	// admitsAfter is the wait after which Progress.Admitting is set. 0: never.
 	admitsAfter time.Duration
 	noGrace     bool // no new work may begin
@@ -47,7 +52,7 @@ type policy struct {
 var policies = [...]policy{
 	Reload:            {},
 	PassthroughReload: {awaits: Running},
-	Failover:          {},
+	Failover:          {replyWait: MaxStoragePause},
 	Shutdown:          {},
 	TimedShutdown:     {awaits: Running},
 	NodeDrain:         {awaits: Running},
@@ -108,6 +113,8 @@ func (p policy) keeps(s status, grace time.Duration) bool {
 	case p.urgent:
 		return false
 	case s.activity&p.awaits != 0:
+		return true
+	case s.activity&Delivering != 0 && p.replyWait > 0 && s.silence < p.replyWait:
 		return true
 	case s.unrepeatable():
 		return s.waited < grace

@@ -21,6 +21,8 @@ const (
 	Moving
 	// Waiting: no command is expected to follow, as in IDLE.
 	Waiting
+	// Delivering: the write is a mail, which the backend stores even if the connection ends.
+	Delivering
 
 	// The other bits of Work.state.
 	closing

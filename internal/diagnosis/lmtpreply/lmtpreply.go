@@ -13,6 +13,9 @@ import (
 // ErrDeferred marks mail that the node defers on purpose. That is no evidence about any server.
 var ErrDeferred = errors.New("deferred by this node")
 
+// ErrSlowServer marks a deferral that waiting may avoid. The node routes the recipient again before it answers.
+var ErrSlowServer = errors.New("the user's server is slow")
+
 // A Class is the thing that a refusal blames.
 type Class uint8
 

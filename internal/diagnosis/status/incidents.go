@@ -1,6 +1,7 @@
 package status
 
 import (
+	"fmt"
 	"maps"
 	"slices"
 
@@ -38,7 +39,7 @@ func describeIncident(b *BackendFacts, kind health.Incident, accounts []string) 
 	case health.InboxReplaced:
 		p = newProblem(BackendFailing, name, "The backend %s has replaced the INBOX of several users.", name)
 		p.Impact = "These users may see none of their mail, and new mail may be stored in the wrong place."
-		p.Remedy = "Unless you have restored these users, check that the backend's mail storage is mounted."
+		p.Remedy = fmt.Sprintf(`Check that the backend's mail storage is mounted. If you have restored these users, run "imapd upstream up %s".`, name)
 	case health.QuotaExceeded:
 		service = health.LMTP
 		p = newProblem(BackendFailing, name, "The backend %s refuses all mail as over quota or too large.", name)

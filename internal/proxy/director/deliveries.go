@@ -4,26 +4,39 @@ import (
 	"errors"
 	"slices"
 
+	"github.com/starling-mail/starling/internal/diagnosis/lmtpreply"
 	"github.com/starling-mail/starling/internal/proxy/health"
 )
 
-// This file defers mail that a pool's server would hold up, or would store in the wrong place.
+// This file holds back mail that would hang at a pool's server, or would be stored in the wrong place.
 
 var (
 	errDeliveriesHang  = errors.New("several deliveries hang at the user's server")
 	errInboxesReplaced = errors.New("the user's server has replaced INBOXes, so the user moves to another one")
 )
 
-// LeavesAfterHang reports whether an account, or its domain, is failing over because of a late request. Hold
-// may then wait for the whole grace period.
-func (d *Director) LeavesAfterHang(pool, name string) bool {
+// LeavesAfterHang returns the reason to hold back the mail of an account that, itself or with its domain, is
+// failing over because of a late request. Hold may then wait for minutes. For other accounts it returns nil.
+func (d *Director) LeavesAfterHang(pool, name string) error {
 	d.mu.Lock()
 	defer d.mu.Unlock()
 	u := d.groupOf(pool, name)
-	return d.excludedServer(u) != nil && d.exclusions.Get(u.key).cause.Late
+	s := d.excludedServer(u)
+	if s == nil || !d.exclusions.Get(u.key).cause.Late {
+		return nil
+	}
+	return s.holdBackReason()
 }
 
-// AdmitRecipient is called once before RCPT. It returns the reason to defer the mail, or nil.
+// holdBackReason returns the error that makes mail wait while s may be merely slow, and defers it afterwards.
+func (s *server) holdBackReason() error {
+	if s.health.MailMayWait() {
+		return lmtpreply.ErrSlowServer
+	}
+	return errDeliveriesHang
+}
+
+// AdmitRecipient is called before RCPT. It returns the reason to hold the mail back, or nil.
 func (d *Director) AdmitRecipient(h *Hold) error {
 	if err := d.AdmitMessage(h); err != nil {
 		return err
@@ -35,10 +48,11 @@ func (d *Director) AdmitRecipient(h *Hold) error {
 	}
 	d.mu.Lock()
 	defer d.mu.Unlock()
+	d.assess(s)
 	if s.condition == failing { // otherwise only the users whose mail is let through could leave
 		s.health.Performed(health.LMTP, health.Operation(health.LMTP), h.u.name, health.Late)
 	}
-	return errDeliveriesHang
+	return s.holdBackReason()
 }
 
 // AdmitMessage is called before DATA. It returns the reason to defer the mail, or nil.
@@ -60,4 +74,17 @@ func (d *Director) AdmitMessage(h *Hold) error {
 		d.beginFailover(u, s, health.OwnFailure{Operation: health.Operation(health.LMTP)})
 	}
 	return errInboxesReplaced
+}
+
+// ReplacesInboxes reports whether any node has seen a pool's server (UPSTREAM/ADDRESS) replace INBOXes.
+func (d *Director) ReplacesInboxes(id string) bool {
+	d.mu.Lock()
+	defer d.mu.Unlock()
+	for s := range d.servers {
+		if s.id == id {
+			d.assess(s)
+			return s.replacesInboxes
+		}
+	}
+	return false
 }

@@ -99,9 +99,10 @@ func (s *deliverySim) attempt(ctx context.Context, d *Director, name string) (de
 	case s.fault == lacksMount:
 		s.t.Errorf("the mail for %s is on the server's own disk", name)
 	case s.fault == hangs:
-		answered := server.Waiting(health.LMTP, name, false)
+		answered := server.Waiting(health.LMTP, name, true)
 		defer answered()
-		session := beginSession(h, ending.Writing)
+		session := beginSession(h, ending.Writing|ending.Delivering)
+		session.work.Touch(time.Now())
 		defer session.Close()
 		for ctx.Err() == nil && !session.work.Ended() {
 			sleep(ctx, time.Second, nil)
@@ -111,7 +112,7 @@ func (s *deliverySim) attempt(ctx context.Context, d *Director, name string) (de
 }
 
 func (s *deliverySim) run(r *rand.Rand) {
-	const limit = 4 * time.Minute // less than the timeout of one delivery
+	const limit = 7 * time.Minute // a mail can wait behind one failover, and then hang itself
 	anyNode := func() *Director { return s.nodes[r.IntN(len(s.nodes))] }
 	anyNode().Decide(s.t.Context(), Weight+"pool/a", "400")
 	var clients []*Hold

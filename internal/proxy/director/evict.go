@@ -98,6 +98,9 @@ func (d *Director) checkEviction(u *user) {
 		u.lose(errMoved)
 	case d.isDown(u.server):
 		plan.Force()
+	case d.excludedServer(u) == u.server && len(plan.Progress().Overdue) > 0: // a delivery outlasts the grace period
+		d.extendExclusion(u)
+		d.hurry(u)
 	}
 	admits := u.admits()
 	if admits == d.view.staying[u] {

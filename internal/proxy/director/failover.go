@@ -65,7 +65,7 @@ func (s *server) isWorseThan(other choice) bool {
 // isToBlame reports whether the condition of s explains a failure.
 func (s *server) isToBlame(f health.OwnFailure) bool {
 	if f.Outcome == health.Late {
-		return s.condition >= degraded
+		return s.condition == failing
 	}
 	if f.Outcome != health.Failed { // the server may only be full
 		return conditionOf(s.status(f.Service)) >= degraded
@@ -115,6 +115,12 @@ func (d *Director) exclude(s *server, f failover) {
 	}
 }
 
+// extendExclusion keeps u's exclusion until a session that ends now has released its hold. d.mu is held.
+func (d *Director) extendExclusion(u *user) {
+	e := d.exclusions.Get(u.key)
+	e.until = max(e.until, d.now().add(2*leaveWithin))
+}
+
 // waitingFailovers returns report.Failovers. It is never nil. d.mu is held.
 func (d *Director) waitingFailovers() []failover {
 	list := []failover{}
@@ -130,7 +136,13 @@ func (d *Director) waitingFailovers() []failover {
 func (d *Director) followFailovers(list []failover) {
 	for s := range d.servers {
 		for _, f := range list {
-			if f.Server == s.hash && d.excludedServer(d.groupOf(s.pool, f.Name)) != s {
+			if f.Server != s.hash {
+				continue
+			}
+			u := d.groupOf(s.pool, f.Name)
+			if d.excludedServer(u) == s {
+				d.extendExclusion(u)
+			} else {
 				d.exclude(s, f)
 			}
 		}

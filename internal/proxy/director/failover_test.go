@@ -271,7 +271,7 @@ func TestLateRequest(t *testing.T) {
 	}{
 		"healthy":       {func(*Director) {}, false},
 		"commands fail": {func(d *Director) { d.failFor(health.Commands, "a") }, true},
-		"POP3 fails":    {func(d *Director) { d.failFor(health.POP3, "a") }, true},
+		"POP3 fails":    {func(d *Director) { d.failFor(health.POP3, "a") }, false},
 		"being retried": {func(d *Director) {
 			d.failFor(health.Commands, "a")
 			elapse(20 * time.Second)
@@ -300,6 +300,37 @@ func TestLateRequest(t *testing.T) {
 			}
 		})
 	}
+}
+
+// TestFailoverAwaitsDelivery: meanwhile no other node takes the user back to the failing server.
+func TestFailoverAwaitsDelivery(t *testing.T) {
+	inBubble(t, 0, func(t *testing.T, n *network) {
+		nodes := n.startAll("n1", "n2")
+		d := nodes[0]
+		d.Decide(t.Context(), Weight+"pool/a", "1000000")
+		ada := beginSession(d.mustHold(t, "ada"), ending.Writing|ending.Delivering)
+		ada.Connected(health.LMTP)
+		d.failFor(health.Commands, "a")
+		ada.work.Touch(time.Now())
+		sent := time.Now()
+		d.healthOf("a").Waiting(health.LMTP, "ada", true)
+		elapse(2 * health.LateAfter)
+		if mustLeave(ada.Hold) {
+			t.Fatal("a slow delivery begins a failover")
+		}
+
+		d.healthOf("a").Performed(health.Commands, "SELECT", "ada", health.Failed)
+		elapse(time.Second)
+		next, err := nodes[1].Hold(t.Context(), "pool", "ada")
+		if err != nil {
+			t.Fatal(err)
+		}
+		defer next.Release()
+		waited := time.Since(sent).Truncate(10 * time.Second)
+		if next.Address() == "a" || waited != 2*time.Minute {
+			t.Errorf("the user gets %s after %v", next.Address(), waited)
+		}
+	})
 }
 
 // TestStoredVerdict: older nodes and files have this key and this value.

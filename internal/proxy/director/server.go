@@ -140,6 +140,7 @@ func (d *Director) watchServer(ctx context.Context, s *server) {
 // and acts on a change. d.mu is held.
 func (d *Director) assess(s *server) {
 	peers := d.reportsOn(s)
+	s.health.UpdateStall()
 	statuses := s.health.Statuses(s.hasSessions() || peers.serving)
 	d.logStatuses(s, statuses)
 	observed := healthy

@@ -179,11 +179,6 @@ func (b *breaker) has(outcome Outcome) bool {
 	return b.handshake == outcome || b.mailboxes(func(_ string, f failure) bool { return f.Outcome == outcome }) > 0
 }
 
-// hasTimeout reports whether the last failure of any account on this node was a timeout.
-func (b *breaker) hasTimeout() bool {
-	return b.mailboxes(func(_ string, f failure) bool { return f.isTimeout() }) > 0
-}
-
 // mayBeFull reports whether a lack of room can explain the failures. Errors of a few or of broken
 // accounts do not contradict this: they must not cost a full server its sessions.
 func (b *breaker) mayBeFull(weigh scale) bool {

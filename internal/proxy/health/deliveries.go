@@ -6,24 +6,70 @@ import (
 	"time"
 
 	"github.com/starling-mail/starling/internal/base/backoff"
+	"github.com/starling-mail/starling/internal/base/ending"
 )
 
 // This file limits the deliveries that hang at a pool's server. Each occupies a connection of the MTA, and
 // Postfix begins with only five for a domain.
 
 const (
-	// minHanging is the number of hanging deliveries from which further ones are deferred.
+	// minHanging is the number of hanging deliveries from which further ones are held back.
 	minHanging = 3
 	// hangingAfter is the wait after which a delivery counts as hanging, if another one is late.
 	hangingAfter = time.Second
-	// overloadLimit is the longest wait for deliveries that the load of a full server explains.
-	overloadLimit = 30 * time.Second
 	// One delivery is let through after firstTrial. The interval doubles with each one that hangs.
 	firstTrial = 10 * time.Second
 	maxTrial   = time.Minute
 )
 
-var errDeliveriesHang = errors.New("deliveries hang as well as logins, as they do if a mount hangs")
+var errDeliveriesHang = errors.New("deliveries have hung for two minutes, as they do if a mount hangs")
+
+// A stall lasts from the moment at which several deliveries hang until the next success. It outlives these
+// deliveries, so that a failover does not make the next mail wait again.
+type stall struct {
+	began      time.Time
+	seen       time.Time // when several deliveries last hung
+	serverWide bool      // they have hung for minAccounts
+}
+
+// UpdateStall applies the passing of time to the deliveries that wait. The director calls it regularly.
+func (s *Server) UpdateStall() {
+	s.monitor.mu.Lock()
+	defer s.monitor.mu.Unlock()
+	began, accounts := s.hangingDeliveries()
+	if len(began) > 0 {
+		if !s.isStalled() {
+			s.stall = stall{began: began[minHanging-1]}
+		}
+		s.stall.seen = time.Now()
+		s.stall.serverWide = s.stall.serverWide || len(accounts) >= minAccounts
+	}
+	if s.isStalled() {
+		s.askForSuccesses()
+	}
+}
+
+// isStalled reports whether s.stall still lasts. monitor.mu is held.
+func (s *Server) isStalled() bool {
+	return s.stall.began.After(s.lastSuccess[Operation(LMTP)]) && time.Since(s.stall.seen) < forgetAfter
+}
+
+// overdueAccounts returns the accounts with late deliveries, once the stall is too long for a pause of the
+// storage. monitor.mu is held.
+func (s *Server) overdueAccounts() []string {
+	if !s.isStalled() || time.Since(s.stall.began) < ending.MaxStoragePause {
+		return nil
+	}
+	_, accounts := s.unansweredDeliveries(LateAfter)
+	return accounts
+}
+
+// MailMayWait reports whether mail that is held back should wait, rather than be deferred.
+func (s *Server) MailMayWait() bool {
+	s.monitor.mu.Lock()
+	defer s.monitor.mu.Unlock()
+	return len(s.overdueAccounts()) == 0
+}
 
 // AdmitDelivery reports whether a delivery may begin. While several hang and none succeeds, it admits one
 // now and then. If they hang for only one or two accounts, it admits all mail for others.
@@ -34,7 +80,6 @@ func (s *Server) AdmitDelivery(account string) bool {
 	if len(began) == 0 {
 		return true
 	}
-	s.needSuccesses()
 	// A trial that ends without a success, as spam does, is soon followed by another.
 	if time.Now().Before(nextTrial(began)) || time.Since(s.lastTrial) <= LateAfter+slowAfter {
 		return false
@@ -44,20 +89,26 @@ func (s *Server) AdmitDelivery(account string) bool {
 }
 
 // blockingDeliveries returns the sorted beginnings of the deliveries because of which an account's mail
-// is deferred. monitor.mu is held.
+// is held back. monitor.mu is held.
 func (s *Server) blockingDeliveries(account string) []time.Time {
-	if s.hasAbandonedDeliveries() { // the MTA's backlog would take all of its connections before one is late
+	if s.isStalled() && s.stall.serverWide { // the MTA's backlog would take all of its connections before one is late
 		began, _ := s.unansweredDeliveries(0)
 		return began
 	}
-	began, accounts := s.unansweredDeliveries(hangingAfter)
-	if len(began) < minHanging || time.Since(began[0]) < LateAfter {
-		return nil
-	}
+	began, accounts := s.hangingDeliveries()
 	if len(accounts) < minAccounts && !slices.Contains(accounts, account) {
 		return nil
 	}
 	return began
+}
+
+// hangingDeliveries is unansweredDeliveries if there are several, and one of them is late. monitor.mu is held.
+func (s *Server) hangingDeliveries() (began []time.Time, accounts []string) {
+	began, accounts = s.unansweredDeliveries(hangingAfter)
+	if len(began) < minHanging || time.Since(began[0]) < LateAfter {
+		return nil, nil
+	}
+	return began, accounts
 }
 
 // unansweredDeliveries returns the sorted beginnings and the accounts of the deliveries, through any node, that
@@ -84,13 +135,13 @@ func (s *Server) unansweredDeliveries(minAge time.Duration) (began []time.Time, 
 
 // mayBeHanging reports whether a request is a delivery that no success has followed. monitor.mu is held.
 func (s *Server) mayBeHanging(r *request) bool {
-	return r.service == LMTP && !r.queued && r.began.After(s.lastSuccess[Operation(LMTP)])
+	return r.service == LMTP && r.began.After(s.lastSuccess[Operation(LMTP)])
 }
 
 // nextTrial returns when a delivery may follow the hanging ones that began at these sorted times.
 func nextTrial(began []time.Time) time.Time {
 	first := began[:min(len(began), minHanging)]
-	last := first[len(first)-1].Add(LateAfter) // the deferrals had begun by then, so later ones were trials
+	last := first[len(first)-1].Add(LateAfter) // mail was held back by then, so later ones were trials
 	trials := 0
 	for _, at := range began {
 		if at.After(last) {
@@ -101,30 +152,10 @@ func nextTrial(began []time.Time) time.Time {
 	return last.Add(backoff.Delay(firstTrial, maxTrial, trials+1))
 }
 
-// noteAbandonedDelivery records that a user fails over because of a late delivery. monitor.mu is held.
-func (s *Server) noteAbandonedDelivery() {
-	copy(s.abandonedDeliveries[1:], s.abandonedDeliveries[:])
-	s.abandonedDeliveries[0] = time.Now()
-}
-
-// hasAbandonedDeliveries reports whether several users have lately failed over because of late deliveries, and
-// none has succeeded since. monitor.mu is held.
-func (s *Server) hasAbandonedDeliveries() bool {
-	earliest := s.abandonedDeliveries[minHanging-1]
-	return earliest.After(s.lastSuccess[Operation(LMTP)]) && time.Since(earliest) < forgetAfter
-}
-
-// withHangingDeliveries makes LMTP Failing on a server that seems Full, if logins time out and deliveries hang
-// too. Idle or relayed sessions give no other sign of a hanging mount. At its process limit, Dovecot closes
-// logins instead, or does not greet. monitor.mu is held.
+// withHangingDeliveries makes LMTP Failing if the deliveries of several accounts are overdue. Idle or relayed
+// sessions give no other sign of a hanging mount. monitor.mu is held.
 func (s *Server) withHangingDeliveries(statuses []Status) []Status {
-	loginsHang := slices.ContainsFunc(statuses, func(status Status) bool {
-		return status.Service != LMTP && status.State == Full && s.services[status.Service].breaker.hasTimeout()
-	})
-	if !loginsHang {
-		return statuses
-	}
-	_, accounts := s.unansweredDeliveries(overloadLimit)
+	accounts := s.overdueAccounts()
 	if len(accounts) < minAccounts {
 		return statuses
 	}

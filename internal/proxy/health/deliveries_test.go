@@ -1,41 +1,39 @@
 package health
 
 import (
-	"io"
-	"os"
 	"slices"
 	"strings"
 	"testing"
 	"testing/synctest"
 	"time"
+
+	"github.com/starling-mail/starling/internal/base/ending"
 )
 
 func TestHangingDeliveries(t *testing.T) {
 	for name, tt := range map[string]struct {
 		waiting  string
 		service  Service
-		queued   bool
 		wait     time.Duration
-		deferred string
+		heldBack string
 	}{
-		"three accounts":       {"ada bob cat", LMTP, false, LateAfter, "ada eve"},
-		"not late yet":         {"ada bob cat", LMTP, false, LateAfter - time.Second, ""},
-		"two deliveries":       {"ada bob", LMTP, false, LateAfter, ""},
-		"one locked mailbox":   {"ada ada ada", LMTP, false, LateAfter, "ada"},
-		"one mail for several": {"ada bob cat", LMTP, true, LateAfter, ""},
-		"logins":               {"ada bob cat", IMAP, false, LateAfter, ""},
+		"three accounts":     {"ada bob cat", LMTP, LateAfter, "ada eve"},
+		"not late yet":       {"ada bob cat", LMTP, LateAfter - time.Second, ""},
+		"two deliveries":     {"ada bob", LMTP, LateAfter, ""},
+		"one locked mailbox": {"ada ada ada", LMTP, LateAfter, "ada"},
+		"logins":             {"ada bob cat", IMAP, LateAfter, ""},
 	} {
 		for _, end := range []string{"a success", "the answers"} {
 			synctest.Test(t, func(t *testing.T) {
 				a := new(Monitor).Pin("pool", "a")
 				var answers []func()
 				for account := range strings.FieldsSeq(tt.waiting) {
-					answers = append(answers, a.Waiting(tt.service, account, tt.queued))
+					answers = append(answers, a.Waiting(tt.service, account, false))
 				}
-				time.Sleep(tt.wait)
-				deferred := slices.DeleteFunc([]string{"ada", "eve"}, a.AdmitDelivery)
-				if strings.Join(deferred, " ") != tt.deferred {
-					t.Errorf("%s: deferred %q, want %q", name, deferred, tt.deferred)
+				watch(a, tt.wait)
+				heldBack := slices.DeleteFunc([]string{"ada", "eve"}, a.AdmitDelivery)
+				if strings.Join(heldBack, " ") != tt.heldBack {
+					t.Errorf("%s: held back %q, want %q", name, heldBack, tt.heldBack)
 				}
 				expect(t, a, true, "")
 
@@ -47,7 +45,7 @@ func TestHangingDeliveries(t *testing.T) {
 					}
 				}
 				if !a.AdmitDelivery("ada") {
-					t.Errorf("%s: mail is deferred after %s", name, end)
+					t.Errorf("%s: mail is held back after %s", name, end)
 				}
 			})
 		}
@@ -77,8 +75,8 @@ func TestTrialDeliveries(t *testing.T) {
 	})
 }
 
-// TestDeferralsBeginWithTheFirstLateDelivery: more mail would hang while the later ones become late too.
-func TestDeferralsBeginWithTheFirstLateDelivery(t *testing.T) {
+// TestMailIsHeldBackFromTheFirstLateDelivery: more mail would hang while the later ones become late too.
+func TestMailIsHeldBackFromTheFirstLateDelivery(t *testing.T) {
 	withPool(t, func(t *testing.T, a, _ *Server) {
 		time.Sleep(time.Second)
 		a.Waiting(LMTP, "ada", false)
@@ -86,7 +84,7 @@ func TestDeferralsBeginWithTheFirstLateDelivery(t *testing.T) {
 		a.Waiting(LMTP, "bob", false)
 		a.Waiting(LMTP, "cat", false)
 		if !a.AdmitDelivery("eve") {
-			t.Error("ordinary deliveries beside a hanging one defer mail")
+			t.Error("ordinary deliveries beside a hanging one hold mail back")
 		}
 		time.Sleep(hangingAfter)
 		if a.AdmitDelivery("eve") {
@@ -95,39 +93,57 @@ func TestDeferralsBeginWithTheFirstLateDelivery(t *testing.T) {
 	})
 }
 
+// watch lets time pass as the director does.
+func watch(s *Server, d time.Duration) {
+	for range d / time.Second {
+		time.Sleep(time.Second)
+		s.UpdateStall()
+	}
+}
+
+// beginDeliveries sends a mail to each account, and returns the function that gives them up.
+func beginDeliveries(s *Server, accounts string) (giveUp func()) {
+	time.Sleep(time.Millisecond) // after the last success
+	var ends []func()
+	for account := range strings.FieldsSeq(accounts) {
+		ends = append(ends, s.Waiting(LMTP, account, true))
+	}
+	return func() {
+		for _, end := range ends {
+			end()
+		}
+	}
+}
+
 // TestBacklogAfterFailovers: when the hanging deliveries end, the MTA sends its whole queue at once.
 func TestBacklogAfterFailovers(t *testing.T) {
 	nothing := func(*Server) {}
 	for name, tt := range map[string]struct {
 		left       string
-		service    Service
 		afterwards func(*Server)
 		admitted   int
 	}{
-		"three users have left": {"ada bob cat", LMTP, nothing, 1},
-		"two users have left":   {"ada bob", LMTP, nothing, 20},
-		"only logins were late": {"ada bob cat", IMAP, nothing, 20},
-		"a delivery succeeds":   {"ada bob cat", LMTP, func(s *Server) { serve(s, LMTP, ok, "dan") }, 20},
-		"long ago":              {"ada bob cat", LMTP, func(*Server) { time.Sleep(forgetAfter) }, 20},
+		"three users have left": {"ada bob cat", nothing, 1},
+		"two users have left":   {"ada bob bob", nothing, 20},
+		"a delivery succeeds":   {"ada bob cat", func(s *Server) { serve(s, LMTP, ok, "dan") }, 20},
+		"long ago":              {"ada bob cat", func(s *Server) { watch(s, forgetAfter) }, 20},
 	} {
 		withPool(t, func(t *testing.T, a, _ *Server) {
-			time.Sleep(time.Second)
-			for account := range strings.FieldsSeq(tt.left) {
-				a.AvoidAfterHang(account, Operation(tt.service))
-			}
+			giveUp := beginDeliveries(a, tt.left)
+			watch(a, ending.MaxStoragePause)
+			giveUp()
 			tt.afterwards(a)
-			time.Sleep(time.Second)
 			admitted := 0
 			for range 20 {
 				if a.AdmitDelivery("eve") {
 					admitted++
-					a.Waiting(LMTP, "eve", false)
+					beginDeliveries(a, "eve")
 				}
 			}
 			if admitted != tt.admitted {
 				t.Errorf("%s: %d deliveries are admitted, want %d", name, admitted, tt.admitted)
 			}
-			time.Sleep(LateAfter + firstTrial)
+			watch(a, LateAfter+firstTrial)
 			if !a.AdmitDelivery("dan") {
 				t.Errorf("%s: no trial follows", name)
 			}
@@ -135,40 +151,70 @@ func TestBacklogAfterFailovers(t *testing.T) {
 	}
 }
 
-func TestFullServerWithHangingDeliveries(t *testing.T) {
-	timedOut := Result{Outcome: Busy, Err: os.ErrDeadlineExceeded}
-	closed := Result{Outcome: Busy, Err: io.EOF}
+func TestStall(t *testing.T) {
+	const limit = 2 * time.Minute
+	nothing := func(*Server) {}
+	lockedMailbox := func(s *Server) {
+		beginDeliveries(s, "zoe")
+		watch(s, limit)
+	}
+	failovers := func(s *Server) {
+		giveUp := beginDeliveries(s, "dan fay gus")
+		watch(s, limit)
+		giveUp()
+	}
+	success := func(s *Server) {
+		beginDeliveries(s, "dan fay gus")
+		watch(s, limit)
+		serve(s, LMTP, ok, "eve")
+	}
 	for name, tt := range map[string]struct {
-		logins  Result
-		left    string
+		before  func(*Server)
 		waiting string
 		wait    time.Duration
+		mayWait bool
 		want    string
 	}{
-		"a hanging mount":          {timedOut, "", "ada bob cat", overloadLimit, "imap full, lmtp failing"},
-		"a process limit":          {closed, "", "ada bob cat", overloadLimit, "imap full"},
-		"overload":                 {timedOut, "", "ada bob cat", overloadLimit - time.Second, "imap full"},
-		"two locked mailboxes":     {timedOut, "", "ada bob bob", overloadLimit, "imap full"},
-		"lateness alone":           {ok, "", "ada bob cat", overloadLimit, ""},
-		"the trials hang too":      {timedOut, "ada bob cat", "dan fay gus", overloadLimit, "imap full, lmtp failing"},
-		"a slow mail after repair": {timedOut, "ada bob cat", "dan", overloadLimit, "imap full"},
+		"a pause":                        {nothing, "ada bob cat", limit - time.Second, true, ""},
+		"a hanging mount":                {nothing, "ada bob cat", limit, false, "lmtp failing"},
+		"two locked mailboxes":           {nothing, "ada bob bob", limit, false, ""},
+		"a pause after a locked mailbox": {lockedMailbox, "ada bob", limit - time.Second, true, ""},
+		"a pause after a success":        {success, "ada bob cat", limit - time.Second, true, ""},
+		"a hang after failovers":         {failovers, "ada bob cat", LateAfter, false, "lmtp failing"},
+		"a burst after the repair":       {failovers, "ada bob cat", time.Second, true, ""},
+		"a slow mail after the repair":   {failovers, "ada", limit, false, ""},
 	} {
 		t.Run(name, func(t *testing.T) {
 			withPool(t, func(t *testing.T, a, _ *Server) {
-				serve(a, IMAP, tt.logins, "ada", "bob", "cat")
-				time.Sleep(retryTime)
-				for account := range strings.FieldsSeq(tt.left) {
-					a.AvoidAfterHang(account, Operation(LMTP))
-				}
-				for account := range strings.FieldsSeq(tt.waiting) {
-					a.Waiting(LMTP, account, false)
-				}
-				time.Sleep(tt.wait)
+				tt.before(a)
+				beginDeliveries(a, tt.waiting)
+				watch(a, tt.wait)
 				expect(t, a, true, tt.want)
+				if a.MailMayWait() != tt.mayWait {
+					t.Errorf("mail may wait: %t", !tt.mayWait)
+				}
 
 				serve(a, LMTP, ok, "eve")
-				expect(t, a, true, strings.TrimSuffix(tt.want, ", lmtp failing"))
+				expect(t, a, true, "")
 			})
 		})
 	}
+}
+
+// TestStallEndsOnAllNodes: a node without mail of its own would otherwise add two pauses up.
+func TestStallEndsOnAllNodes(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		active := new(Monitor).Pin("pool", "a")
+		standby := new(Monitor).Pin("pool", "a")
+		for range 2 {
+			answer := beginDeliveries(active, "ada bob cat")
+			for range 90 {
+				watch(standby, time.Second)
+				askEachOther([]*Server{active, standby})
+			}
+			expect(t, standby, true, "")
+			answer()
+			serve(active, LMTP, ok, "ada")
+		}
+	})
 }

@@ -53,7 +53,7 @@ func (s *Server) WorksOnlyOn(other *Server, name string, f OwnFailure) bool {
 	m := s.monitor
 	m.mu.Lock()
 	defer m.mu.Unlock()
-	s.needSuccesses()
+	s.askForSuccesses()
 	here := s.lastSuccess[f.Operation]
 	last := m.failovers.Limited(workedKey{s.key.upstream, name}, maxWorked)
 	last.updated = f.at
@@ -66,13 +66,13 @@ func (s *Server) WorksOnlyOn(other *Server, name string, f OwnFailure) bool {
 	return isRecent && here.Before(last.failingSince) && other.lastSuccess[f.Operation].After(last.failingSince)
 }
 
-// needSuccesses makes the node ask the others for their successes in the pool. monitor.mu is held.
-func (s *Server) needSuccesses() {
+// askForSuccesses makes the node ask the others for their successes in the pool. monitor.mu is held.
+func (s *Server) askForSuccesses() {
 	s.compared = time.Now()
 	s.monitor.lastFailure = s.compared
 }
 
-// isCompared reports whether needSuccesses was called for a pool after a time. m.mu is held.
+// isCompared reports whether askForSuccesses was called for a pool after a time. m.mu is held.
 func (m *Monitor) isCompared(upstream string, after time.Time) bool {
 	for key, s := range m.pinned {
 		if key.upstream == upstream && s.compared.After(after) {

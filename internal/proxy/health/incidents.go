@@ -120,6 +120,14 @@ func (s *Server) ReplacesInboxes() bool {
 	return len(s.currentIncidents(InboxReplaced)) >= incidentRules[InboxReplaced].minAccounts
 }
 
+// DismissReplacedInboxes ends the incidents of that kind. The other nodes learn of it as of any success.
+func (s *Server) DismissReplacedInboxes() {
+	s.monitor.mu.Lock()
+	defer s.monitor.mu.Unlock()
+	s.noteSuccess(KeepInbox, time.Now())
+	s.notify()
+}
+
 // An IncidentReport is an account's last Incident on the node that answers a Question.
 type IncidentReport struct {
 	Kind    Incident      `json:"kind"`

@@ -68,7 +68,7 @@ func (s *Server) noteSuccess(op Operation, at time.Time) {
 }
 
 // OwnFailures returns the recent failures that neither a success nor a failover has followed, and
-// the requests that are late now.
+// the requests that have waited too long.
 func (s *Server) OwnFailures() (list []OwnFailure) {
 	s.monitor.mu.Lock()
 	defer s.monitor.mu.Unlock()
@@ -78,7 +78,7 @@ func (s *Server) OwnFailures() (list []OwnFailure) {
 		}
 	}
 	for r := range s.requests {
-		if r.isLate() {
+		if r.hasFailed() {
 			list = append(list, r.failure())
 		}
 	}

@@ -3,6 +3,8 @@ package health
 import (
 	"math/rand/v2"
 	"time"
+
+	"github.com/starling-mail/starling/internal/base/ending"
 )
 
 // This file follows the logins and deliveries that wait for a pool's server. With a hanging mount, they
@@ -17,20 +19,29 @@ type request struct {
 	id      uint32 // random, for other nodes
 	service Service
 	account string
-	queued  bool
+	hasMail bool
 	began   time.Time
 }
 
 func (r *request) isLate() bool { return time.Since(r.began) >= LateAfter }
 
+// hasFailed reports whether the request is an OwnFailure. A failover cannot give up a mail earlier, and would
+// lock the user out meanwhile.
+func (r *request) hasFailed() bool {
+	if r.hasMail {
+		return time.Since(r.began) >= ending.MaxStoragePause
+	}
+	return r.isLate()
+}
+
 func (r *request) failure() OwnFailure {
 	return OwnFailure{Account: r.account, Service: r.service, Operation: Operation(r.service), Outcome: Late, at: r.began, pending: true}
 }
 
-// Waiting reports that an account waits for an answer, until done is called. queued means that it waits
-// behind another recipient of the same message.
-func (s *Server) Waiting(name Service, account string, queued bool) (done func()) {
-	r := &request{id: rand.Uint32(), service: name, account: account, queued: queued, began: time.Now()}
+// Waiting reports that an account waits for an answer, until done is called. hasMail means that the server
+// may have the message.
+func (s *Server) Waiting(name Service, account string, hasMail bool) (done func()) {
+	r := &request{id: rand.Uint32(), service: name, account: account, hasMail: hasMail, began: time.Now()}
 	s.monitor.mu.Lock()
 	defer s.monitor.mu.Unlock()
 	s.requests[r] = true
@@ -65,9 +76,6 @@ func (s *Server) AvoidAfterHang(name string, op Operation) {
 	s.monitor.mu.Lock()
 	defer s.monitor.mu.Unlock()
 	*s.hangs.Limited(name, maxAccounts) = hang{op, time.Now()}
-	if op == Operation(LMTP) {
-		s.noteAbandonedDelivery()
-	}
 }
 
 // mayStillHang reports whether AvoidAfterHang is in effect. monitor.mu is held.

@@ -41,11 +41,11 @@ type Server struct {
 	served                Services                    // that have worked for any account, through any node
 	lastSuccess           map[Operation]time.Time     // through any node, as far as the others were asked
 	ownFailures           lru.Map[string, OwnFailure] // by account; only in a pool
-	compared              time.Time                   // see needSuccesses
+	compared              time.Time                   // see askForSuccesses
 	peerDeliveries        map[uint32]peerDelivery     // by request.id
 	requests              map[*request]bool
-	lastTrial             time.Time             // see AdmitDelivery
-	abandonedDeliveries   [minHanging]time.Time // the latest first
+	lastTrial             time.Time // see AdmitDelivery
+	stall                 stall
 	hangs                 lru.Map[string, hang] // by account or domain
 	incidents             map[Incident]refusals
 	newInboxes            lru.Map[string, newInbox] // by account
