@@ -133,7 +133,7 @@ func (p *Plan) Start(t *testing.T) []*node.Node {
 		Serve(t, n)
 		nodes = append(nodes, n)
 	}
-	if nodes[0].LMTP != "" { // the nodes have a store
+	if nodes[0].HasStore {
 		if err := nodes[0].AddUser(t.Context(), User, Password); err != nil {
 			t.Fatal(err)
 		}

@@ -41,6 +41,7 @@ type Node struct {
 	IMAPS      string // host:port, TLS
 	LMTP       string // host:port; "" if the node has no store of its own
 	LMTPSocket string // Unix socket; "" if the node has no store of its own
+	HasStore   bool
 
 	enter  []string       // beginning of the command, see Host.Enter
 	listen map[string]any // see Settings
@@ -80,9 +81,10 @@ func NewAt(h Host, binary, dir string, settings Settings) (*Node, error) {
 func (n *Node) prepare(dir string, settings Settings) error {
 	n.ConfigFile, n.LMTPSocket = filepath.Join(dir, "config.toml"), filepath.Join(dir, "lmtp.sock")
 	n.listen = maps.Clone(settings["listen"])
+	n.HasStore = settings["store"]["kind"] != "none"
 	if n.listen["lmtp"] == FreePort {
 		delete(n.listen, "lmtp")
-	} else if settings["store"]["kind"] == "none" {
+	} else if !n.HasStore {
 		n.LMTP, n.LMTPSocket = "", ""
 	}
 	cert, key, err := testhost.SelfSigned(dir)

@@ -72,14 +72,7 @@ func newPoolLab(t *testing.T, host string, servers int, spots []e2e.Spot) *poolL
 	for i := range users {
 		l.users = append(l.users, fmt.Sprint("user", i))
 	}
-	shared, err := os.MkdirTemp("", "pool") // other users cannot enter the parents of t.TempDir
-	if err != nil {
-		t.Fatal(err)
-	}
-	t.Cleanup(func() { os.RemoveAll(shared) })
-	if err := os.Chmod(shared, 0o755); err != nil {
-		t.Fatal(err)
-	}
+	shared := sharedFolder(t)
 	for i := range servers {
 		log := e2e.WriteFile(t, shared, fmt.Sprintf("log%d", i), "")
 		e2e.Must(t, os.Chmod(log, 0o666)) // see logDirectly
@@ -125,6 +118,15 @@ func newPoolLab(t *testing.T, host string, servers int, spots []e2e.Spot) *poolL
 		"backoff_max":   "1s",
 	})
 	return l
+}
+
+// sharedFolder returns a temporary folder for Dovecot's users, who cannot enter the parents of t.TempDir.
+func sharedFolder(t *testing.T) string {
+	folder, err := os.MkdirTemp("", "pool")
+	e2e.Must(t, err)
+	t.Cleanup(func() { os.RemoveAll(folder) })
+	e2e.Must(t, os.Chmod(folder, 0o755))
+	return folder
 }
 
 // setTimeouts changes settings of the pool in the plan, unless this is a soak test.
