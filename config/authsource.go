@@ -85,10 +85,11 @@ type AuthSource struct {
 	// A URL that receives the JSON field `user`, and answers 200 if the user exists or 404 if not.
 	// Without it, users have no account until their first login.
 	LookupURL string `toml:"lookup_url" kinds:"http"`
-	// Whether Starling tests each new form of a 200 answer with a made-up user, and refuses logins
-	// while that user is accepted. Turn it off only if the service accepts everybody on purpose. See
+	// Whether Starling tests the service with made-up credentials, and refuses logins while they are
+	// accepted. Without this test, an `nginx` service that only chooses a server admits local users
+	// with any password, and so does an `http` service that answers 200 with an error page. See
 	// docs/reference/password-probes.md.
-	ProbePasswords bool `toml:"probe_passwords" kinds:"http" default:"true"`
+	ProbePasswords bool `toml:"probe_passwords" kinds:"http nginx" default:"true"`
 	// Additional HTTP headers for each request. For an `nginx` source, `{port}` in a value stands
 	// for the port to which the client has connected.
 	Headers []WebhookHeader `toml:"headers" kinds:"http nginx"`

@@ -26,6 +26,9 @@ type NginxOptions struct {
 	UsesTLS   func(client netip.Addr) bool // whether clients with this address can log in only with TLS; nil: no
 	// RenewedRoots, if not nil, replaces Roots for each question.
 	RenewedRoots func() *x509.CertPool
+	// NoProbe keeps a Set from testing the service with a wrong password. A service that only chooses
+	// a server then admits local users with any password.
+	NoProbe bool
 }
 
 // An Nginx is a Backend for web services that were written for the mail proxy of nginx
@@ -68,7 +71,9 @@ func (n *Nginx) Find(ctx context.Context, l Login) (e Entry, err error) {
 		status := h.Get("Auth-Status")
 		switch {
 		case status == "OK":
-			return nginxEntry(h, l), nil
+			e = nginxEntry(h, l)
+			e.mayOnlyRoute = !n.o.NoProbe
+			return e, nil
 		case status == "WAIT":
 			if pause.Sleep(ctx, max(authWait(h), time.Second)) != nil {
 				return e, errors.New("the service demands a longer pause than the source's timeout allows")
@@ -94,7 +99,6 @@ func nginxEntry(h http.Header, l Login) (e Entry) {
 	if name != "" && name != l.User {
 		e.Names = []string{name}
 	}
-	e.mayOnlyRoute = true
 	e.portForProtocol = l.Protocol != auth.ProtocolSieve
 	return e
 }

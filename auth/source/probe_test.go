@@ -14,7 +14,6 @@ import (
 	"time"
 
 	"github.com/starling-mail/starling/auth"
-	"github.com/starling-mail/starling/internal/passwordprobe"
 	"github.com/starling-mail/starling/mailbox"
 )
 
@@ -76,27 +75,45 @@ func TestHTTPOutage(t *testing.T) {
 	}
 }
 
-// TestNginxIsProbedAgain: only the acceptance of a later probe ends the trust in a service.
-func TestNginxIsProbedAgain(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
-		var ifWrong string
-		service := NewNginx(NginxOptions{URL: "http://127.0.0.1/"})
-		service.client.Transport = roundTrip(func(r *http.Request) (*http.Response, error) {
-			status := ifWrong
-			if r.Header.Get("Auth-Pass") == "secret" {
-				status = "OK"
+// TestNginxProbes: ada and bob have accounts, and eve is new.
+func TestNginxProbes(t *testing.T) {
+	for _, c := range []struct {
+		ifWrong           string
+		noProbe, admitted bool
+		probed            string
+	}{
+		{ifWrong: "Invalid login", admitted: true, probed: "ada eve"},
+		{ifWrong: "OK", probed: "ada bob eve ada"},
+		{ifWrong: "Temporary failure", probed: "ada bob eve ada"},
+		{ifWrong: "OK", noProbe: true, admitted: true},
+	} {
+		synctest.Test(t, func(t *testing.T) {
+			var probed []string
+			service := NewNginx(NginxOptions{URL: "http://127.0.0.1/", NoProbe: c.noProbe})
+			service.client.Transport = roundTrip(func(r *http.Request) (*http.Response, error) {
+				status := "OK"
+				if r.Header.Get("Auth-Pass") != "secret" {
+					status = c.ifWrong
+					probed = append(probed, strings.TrimSuffix(r.Header.Get("Auth-User"), "@example.org"))
+				}
+				return &http.Response{Header: http.Header{"Auth-Status": {status}}, Body: http.NoBody}, nil
+			})
+			s, store := setOf(t, service)
+			for _, name := range []string{"ada@example.org", "bob@example.org"} {
+				store.users[name] = mailbox.User{Name: name}
 			}
-			return &http.Response{Header: http.Header{"Auth-Status": {status}}, Body: http.NoBody}, nil
+			for _, user := range []string{"ada", "bob", "eve", "ada"} {
+				_, err := s.Verify(t.Context(), netip.Addr{}, user+"@example.org", "secret")
+				if (err == nil) != c.admitted {
+					t.Errorf("%+v: login of %s: %v", c, user, err)
+				}
+				time.Sleep(24 * time.Hour)
+			}
+			if got := strings.Join(probed, " "); got != c.probed {
+				t.Errorf("%+v: wrong passwords for %q", c, got)
+			}
 		})
-		s, _ := setOf(t, service)
-		for _, ifWrong = range []string{"Invalid login", "Temporary failure", "OK", "Invalid login"} {
-			_, err := s.Verify(t.Context(), netip.Addr{}, "ada@example.org", "secret")
-			if (err != nil) != (ifWrong == "OK") {
-				t.Errorf("wrong passwords get %q: %v", ifWrong, err)
-			}
-			time.Sleep(passwordprobe.Interval)
-		}
-	})
+	}
 }
 
 // TestNoPasswordOfLookup: the next source, which has the password "secret", decides for a local user.
@@ -124,7 +141,7 @@ func TestNoPasswordOfLookup(t *testing.T) {
 		{columns: "'Y' AS nopassword, '203.0.113.0/24' AS allow_nets", password: "secret"},
 		{columns: "'Y' AS nopassword", condition: " AND {password} = 'own'", password: "own"},
 		{columns: "'Y' AS nopassword FROM (SELECT {password} AS given)", condition: " AND given = 'own'", password: "own"},
-		{columns: "'Y' AS nopassword, given FROM (SELECT {password} AS given)", password: "wrong", want: auth.ErrCredentials},
+		{columns: "'Y' AS nopassword, given FROM (SELECT {password} AS given)", password: "wrong"},
 		{columns: "'Y' AS nopassword, {password} AS userdb_key", password: "wrong", want: auth.ErrCredentials},
 		{columns: "'Y' AS nopassword, {password} = 'own' AS allowed", password: "wrong", want: auth.ErrCredentials},
 	} {

@@ -157,6 +157,7 @@ func sourceBackend(
 			RenewedRoots: roots,
 			UserAgent:    "Starling/" + ProgramVersion(),
 			UsesTLS:      func(client netip.Addr) bool { return !mayOmitTLS(c, client) },
+			NoProbe:      !s.ProbePasswords,
 		}), nil
 	}
 	return source.NewHTTP(source.HTTPOptions{

@@ -82,6 +82,7 @@ ada@file-migrated.test:::::::nopassword
 		{"nginx-lookup", web("nginx", "/nginx"), atTrustingBackend, admitsRight},
 		{"nginx-page", web("nginx", "/page"), atTrustingBackend, admitsNone},
 		{"nginx-routes", web("nginx", "/echo"), inStore, admitsNone},
+		{"nginx-open", web("nginx", "/echo"), inStore, admitsAny},
 		{"nginx-echo", web("nginx", "/echo"), atCheckingBackend, admitsRight},
 
 		{"sql", sql(password, "true"), inStore, admitsRight},

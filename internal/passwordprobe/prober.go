@@ -4,6 +4,7 @@
 package passwordprobe
 
 import (
+	"cmp"
 	"context"
 	"crypto/rand"
 	"errors"
@@ -19,11 +20,11 @@ import (
 )
 
 const (
-	// Interval is how long a class of logins is not probed after a refusal.
+	// Interval is how long the result of a probe counts, except for Prober.RefusalLife.
 	Interval = 10 * time.Minute
-	// maxRefusals within Interval is one less than fail2ban's default of maxretry.
-	maxRefusals = 4
-	// retryAfter is how long an accepted probe is not repeated. It bounds the time to recover.
+	// maxFailures within Interval is one less than fail2ban's default of maxretry.
+	maxFailures = 4
+	// retryAfter is the pause between the probes of a refused subject. It bounds the time to recover.
 	retryAfter = 5 * time.Second
 	// maxAccepted limits the accepted probes that are remembered, since clients choose the names.
 	maxAccepted = 1000
@@ -54,25 +55,50 @@ type Login struct {
 	Subject string
 }
 
-// A Probe sends made-up credentials, and reports whether they were accepted. It must have a timeout.
-type Probe func(context.Context) (accepted bool)
+// A Result is the outcome of a probe.
+type Result int
+
+// The results.
+const (
+	Inconclusive Result = iota // such as a timeout or a temporary error
+	Refused                    // the service has called the credentials wrong
+	Accepted
+)
+
+// A Probe sends made-up credentials. It must have a timeout.
+type Probe func(context.Context) Result
 
 // A Prober schedules the probes of one service. The zero value is ready for any number of goroutines.
 //
-// Invariant: one probe runs at a time, and at most maxRefusals are refused within any Interval.
-// Errors and timeouts count as refusals, because the service may have counted them.
+// Invariant: one probe runs at a time, and at most maxFailures fail within any Interval.
+// Inconclusive probes are failures too, because the service may have counted them.
 type Prober struct {
+	// RefusalLife is how long a class is not probed after a refusal. 0 means Interval.
+	RefusalLife time.Duration
+
 	mu        sync.Mutex
 	running   chan struct{} // closed at the end of the probe; nil if none runs
-	refusals  []refusal     // within Interval
-	accepted  lru.Map[Login, time.Time]
-	skippedAt time.Time // when a login last passed because of maxRefusals
+	failures  []time.Time   // within Interval
+	pauses    []pause
+	accepted  lru.Map[Login, proof]
+	skippedAt time.Time // when a login last passed because of maxFailures
 }
 
-type refusal struct {
+// A pause is a time in which a class needs no probe.
+type pause struct {
 	class string
-	at    time.Time
+	until time.Time
 }
+
+// A proof is an accepted probe. Once expired it refuses no login, but still exempts its subject
+// from pauses.
+type proof struct {
+	acceptedAt time.Time
+	probedAt   time.Time // later than acceptedAt after an inconclusive probe
+}
+
+// valid returns false if p is nil or has expired.
+func (p *proof) valid() bool { return p != nil && time.Since(p.acceptedAt) < Interval }
 
 // An action is the next step of a login.
 type action int
@@ -112,20 +138,21 @@ func (p *Prober) Check(ctx context.Context, l Login, probe Probe) error {
 func (p *Prober) decide(l Login) (action, <-chan struct{}) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
-	p.refusals = slices.DeleteFunc(p.refusals, func(r refusal) bool { return time.Since(r.at) >= Interval })
-	classRefused := slices.ContainsFunc(p.refusals, func(r refusal) bool { return r.class == l.Class })
-	acceptedAt := p.accepted.Get(l)
+	p.failures = slices.DeleteFunc(p.failures, func(at time.Time) bool { return time.Since(at) >= Interval })
+	p.pauses = slices.DeleteFunc(p.pauses, func(e pause) bool { return time.Until(e.until) <= 0 })
+	paused := slices.ContainsFunc(p.pauses, func(e pause) bool { return e.class == l.Class })
+	earlier := p.accepted.Get(l)
 	switch {
-	case acceptedAt == nil && classRefused:
+	case earlier == nil && paused:
 		return admit, nil
-	case acceptedAt != nil && time.Since(*acceptedAt) < retryAfter:
+	case earlier.valid() && time.Since(earlier.probedAt) < retryAfter:
 		return refuse, nil
 	case p.running != nil:
 		return await, p.running
-	case len(p.refusals) < maxRefusals:
+	case len(p.failures) < maxFailures:
 		p.running = make(chan struct{})
 		return send, nil
-	case acceptedAt != nil && time.Since(*acceptedAt) < Interval:
+	case earlier.valid():
 		return refuse, nil
 	}
 	p.skippedAt = time.Now()
@@ -136,25 +163,51 @@ func (p *Prober) decide(l Login) (action, <-chan struct{}) {
 func (p *Prober) run(ctx context.Context, l Login, probe Probe) error {
 	defer p.wakeWaiters()
 	// Otherwise a client could turn the probes off by hanging up.
-	accepted := probe(context.WithoutCancel(ctx))
+	result := probe(context.WithoutCancel(ctx))
 
 	p.mu.Lock()
 	defer p.mu.Unlock()
-	if accepted {
-		*p.accepted.Limited(l, maxAccepted) = time.Now()
+	now := time.Now()
+	if result == Accepted {
+		*p.accepted.Limited(l, maxAccepted) = proof{acceptedAt: now, probedAt: now}
 		return ErrUnchecked
 	}
-	p.refusals = append(p.refusals, refusal{class: l.Class, at: time.Now()})
-	if p.accepted.Get(l) == nil {
-		return nil
+	p.failures = append(p.failures, now)
+	earlier := p.accepted.Get(l)
+	switch {
+	case result == Refused:
+		p.pauseClass(l, cmp.Or(p.RefusalLife, Interval))
+	case earlier.valid():
+		earlier.probedAt = now
+		return ErrUnchecked
+	case !p.hasProof(l.Class): // otherwise one broken connection would admit all other subjects
+		p.pauseClass(l, Interval)
 	}
-	// The service was repaired. A new probe for each subject would exceed maxRefusals.
+	return nil
+}
+
+// hasProof reports whether any subject of a class has a valid proof. p.mu is held.
+func (p *Prober) hasProof(class string) bool {
+	for l, proof := range p.accepted.All() {
+		if l.Class == class && proof.valid() {
+			return true
+		}
+	}
+	return false
+}
+
+// pauseClass suspends the probes for the class of a login whose probe has failed. p.mu is held.
+func (p *Prober) pauseClass(l Login, length time.Duration) {
+	p.pauses = append(p.pauses, pause{class: l.Class, until: time.Now().Add(length)})
+	if p.accepted.Get(l) == nil {
+		return
+	}
+	// The service was repaired. A new probe for each subject would exceed maxFailures.
 	for other := range p.accepted.All() {
 		if other.Class == l.Class {
 			p.accepted.Remove(other)
 		}
 	}
-	return nil
 }
 
 func (p *Prober) wakeWaiters() {
@@ -167,7 +220,7 @@ func (p *Prober) wakeWaiters() {
 // A Report has the findings about a service within the last Interval.
 type Report struct {
 	Unchecked []string // the subjects of accepted probes; one may occur twice
-	Skipped   bool     // logins have passed without a probe, because of the limit on refusals
+	Skipped   bool     // logins have passed without a probe, because of the limit on failures
 }
 
 // Report returns the present findings.
@@ -175,8 +228,8 @@ func (p *Prober) Report() Report {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	r := Report{Skipped: time.Since(p.skippedAt) < Interval}
-	for l, at := range p.accepted.All() {
-		if time.Since(*at) < Interval {
+	for l, proof := range p.accepted.All() {
+		if proof.valid() {
 			r.Unchecked = append(r.Unchecked, l.Subject)
 		}
 	}

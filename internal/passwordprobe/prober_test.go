@@ -15,13 +15,20 @@ import (
 type service struct {
 	Prober
 	accepts bool
+	broken  bool
 	probes  []time.Time
 }
 
-func (s *service) probe(ctx context.Context) bool {
+func (s *service) probe(ctx context.Context) Result {
 	time.Sleep(time.Second)
 	s.probes = append(s.probes, time.Now())
-	return s.accepts && ctx.Err() == nil
+	switch {
+	case s.broken || ctx.Err() != nil:
+		return Inconclusive
+	case s.accepts:
+		return Accepted
+	}
+	return Refused
 }
 
 // want checks the result of a login, and the number of all probes so far.
@@ -42,6 +49,60 @@ func TestRefusalCountsForItsClass(t *testing.T) {
 		s.want(t, Login{"usual", "bob"}, nil, 1)
 		s.want(t, Login{"new", "bob"}, ErrUnchecked, 2)
 		s.want(t, Login{"usual", "bob"}, ErrUnchecked, 3)
+	})
+}
+
+func TestLengthOfPause(t *testing.T) {
+	for broken, length := range map[bool]time.Duration{false: time.Hour, true: Interval} {
+		synctest.Test(t, func(t *testing.T) {
+			s := &service{Prober: Prober{RefusalLife: time.Hour}, broken: broken}
+			s.want(t, Login{Subject: "ada"}, nil, 1)
+			time.Sleep(length - time.Second)
+			s.want(t, Login{Subject: "bob"}, nil, 1)
+			time.Sleep(time.Second)
+			s.want(t, Login{Subject: "bob"}, nil, 2)
+		})
+	}
+}
+
+func TestInconclusiveProbeKeepsProof(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		s := &service{accepts: true}
+		s.want(t, Login{Subject: "ada"}, ErrUnchecked, 1)
+		time.Sleep(retryAfter)
+		s.broken = true
+		s.want(t, Login{Subject: "ada"}, ErrUnchecked, 2)
+		s.want(t, Login{Subject: "ada"}, ErrUnchecked, 2)
+		s.want(t, Login{Subject: "bob"}, nil, 3)
+		s.broken = false
+		s.want(t, Login{Subject: "bob"}, ErrUnchecked, 4)
+	})
+}
+
+// TestProofExpires: a repaired server may hang up on wrong passwords.
+func TestProofExpires(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		s := &service{accepts: true}
+		s.want(t, Login{}, ErrUnchecked, 1)
+		s.broken = true
+		time.Sleep(Interval - 2*time.Second)
+		s.want(t, Login{}, ErrUnchecked, 2)
+		time.Sleep(time.Second)
+		s.want(t, Login{}, nil, 3)
+		time.Sleep(time.Minute)
+		s.want(t, Login{}, nil, 3)
+	})
+}
+
+func TestInconclusiveProbesAreLimited(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		s := &service{accepts: true}
+		s.want(t, Login{}, ErrUnchecked, 1)
+		s.broken = true
+		for i := 1; i < 10; i++ {
+			time.Sleep(retryAfter)
+			s.want(t, Login{}, ErrUnchecked, 1+min(i, maxFailures))
+		}
 	})
 }
 

@@ -7,12 +7,13 @@ import (
 	"strings"
 	"sync"
 	"testing"
+	"time"
 
 	"github.com/starling-mail/starling/auth"
 	"github.com/starling-mail/starling/internal/passwordprobe"
 )
 
-// TestPasswordProbes: the server checks all passwords but the guest's.
+// TestPasswordProbes: the server checks only bob's password.
 func TestPasswordProbes(t *testing.T) {
 	for _, mode := range []string{"track", "relay"} {
 		var mu sync.Mutex
@@ -31,7 +32,7 @@ func TestPasswordProbes(t *testing.T) {
 				t.Errorf("a probe follows %s", forwarded)
 			}
 			probes = append(probes, command)
-			if strings.Contains(command, "guest") {
+			if !strings.Contains(command, "bob@") {
 				return ""
 			}
 			return "NO [AUTHENTICATIONFAILED] no"
@@ -44,9 +45,9 @@ func TestPasswordProbes(t *testing.T) {
 			probes int
 		}{
 			{"ada", nil, 0},
-			{"guest", passwordprobe.ErrUnchecked, 1},
-			{"bob", nil, 2},
-			{"unlisted", nil, 2},
+			{"guest", passwordprobe.ErrUnchecked, 2},
+			{"bob", nil, 4},
+			{"unlisted", nil, 4},
 		} {
 			u, err := p.logIn(netip.MustParseAddr("203.0.113.7"), step.user, "secret")
 			if err == nil {
@@ -57,6 +58,9 @@ func TestPasswordProbes(t *testing.T) {
 				t.Errorf("%s mode, %+v: %v after %q", mode, step, err, probes)
 			}
 			mu.Unlock()
+		}
+		if got := p.probed.byAddress.Get(server).prober.RefusalLife; got != time.Hour {
+			t.Errorf("%s mode: a refusal counts for %v", mode, got)
 		}
 		if got := p.ProbeReports()["mail/"+server].Unchecked; !slices.Equal(got, []string{"guest@example.org"}) {
 			t.Errorf("%s mode: reported %q", mode, got)

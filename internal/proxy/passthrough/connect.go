@@ -80,6 +80,9 @@ type server struct {
 	described bool
 	client    *client // nil if the connection only asks for the features
 	trace     tracing.Slot
+
+	isDovecot       bool // by its greeting
+	sentCredentials bool
 }
 
 // close does nothing if s is nil.
@@ -235,8 +238,9 @@ func (t *Target) saslFor(offered []string) (mechanism string, messages []string)
 // that refuses a token sends one more challenge, whose answer has no content (RFC 7628 §3.2.3).
 func (s *server) exchange(command string, messages []string, emptyAnswer string, read func(*lineConn) (response, error)) (response, error) {
 	r, err := s.do(command, read)
-	for _, m := range append(messages, emptyAnswer) {
+	for i, m := range append(messages, emptyAnswer) {
 		if err == nil && r.challenge {
+			s.sentCredentials = i >= len(messages)-1
 			r, err = s.do(m, read)
 		}
 	}

@@ -143,6 +143,7 @@ func (pop3) open(s *server) ([]string, error) {
 	if err := expectGreeting(greeting, err); err != nil {
 		return nil, err
 	}
+	s.isDovecot = strings.Contains(greeting.joined(), "Dovecot") || strings.Contains(greeting.joined(), trusts)
 	if s.needsStartTLS() {
 		if err := expect(s.do("STLS", readPOP3)); err != nil {
 			return nil, err
@@ -178,5 +179,6 @@ func (pop3) login(_ context.Context, s *server, c *client) (response, error) {
 	if err != nil || !r.ok {
 		return r, err
 	}
+	s.sentCredentials = true
 	return s.do("PASS "+login.Password, readPOP3)
 }

@@ -156,6 +156,7 @@ func readCapabilities(s *lineConn) (lines []string, err error) {
 
 func (sieve) open(s *server) ([]string, error) {
 	lines, err := readCapabilities(s.lineConn)
+	s.isDovecot = strings.Contains(strings.Join(lines, " "), "Dovecot")
 	if err != nil || !s.needsStartTLS() {
 		return lines, err
 	}
@@ -184,6 +185,7 @@ func (sieve) login(_ context.Context, s *server, c *client) (response, error) {
 	if len(messages) == 1 {
 		command += " " + messages[0]
 		messages = nil
+		s.sentCredentials = true
 	}
 	return s.exchange(command, messages, `""`, readSieve)
 }

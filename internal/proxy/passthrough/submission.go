@@ -122,9 +122,11 @@ func readSMTP(s *lineConn) (r response, err error) {
 }
 
 func (p submission) open(s *server) ([]string, error) {
-	if err := expectGreeting(readSMTP(s.lineConn)); err != nil {
+	greeting, err := readSMTP(s.lineConn)
+	if err := expectGreeting(greeting, err); err != nil {
 		return nil, err
 	}
+	s.isDovecot = strings.Contains(greeting.joined(), "Dovecot")
 	if s.needsStartTLS() {
 		if _, err := p.hello(s, s.hostname); err != nil {
 			return nil, err
@@ -184,6 +186,7 @@ func (p submission) login(ctx context.Context, s *server, c *client) (response, 
 	withInitial := command + " " + messages[0]
 	if len(messages) == 1 && len(withInitial) <= maxAuthLine {
 		command = withInitial
+		s.sentCredentials = true
 		// PLAIN keeps its message to send it again: a challenge means that the server has ignored it.
 		if mechanism != "PLAIN" {
 			messages = nil

@@ -9,11 +9,13 @@ import (
 
 // TryLogin logs in to t without a client, and disconnects. ctx must have a deadline.
 func TryLogin(ctx context.Context, service Service, t *Target, hostname string) error {
-	return TryLoginFrom(ctx, service, t, hostname, netip.Addr{})
+	_, err := TryLoginFrom(ctx, service, t, hostname, netip.Addr{})
+	return err
 }
 
-// TryLoginFrom is like TryLogin, but forwards remote as the client's address.
-func TryLoginFrom(ctx context.Context, service Service, t *Target, hostname string, remote netip.Addr) error {
+// TryLoginFrom is like TryLogin, but forwards remote as the client's address. It also reports
+// whether the server has identified itself as Dovecot, and the credentials were sent.
+func TryLoginFrom(ctx context.Context, service Service, t *Target, hostname string, remote netip.Addr) (sentToDovecot bool, err error) {
 	deadline, _ := ctx.Deadline()
 	srv := &Server{
 		o:        Options{Hostname: hostname, DialTimeout: time.Until(deadline)},
@@ -22,13 +24,14 @@ func TryLoginFrom(ctx context.Context, service Service, t *Target, hostname stri
 	c := &client{srv: srv, remote: remote}
 	s, err := srv.connect(ctx, service, t, c, func(ctx context.Context, s *server) error {
 		r, err := protocols[service].login(ctx, s, c)
+		sentToDovecot = s.isDovecot && s.sentCredentials
 		if err == nil && !r.ok {
 			return refusedError{r}
 		}
 		return err
 	})
 	s.close()
-	return err
+	return sentToDovecot, err
 }
 
 // Answer returns the words with which a server has refused a login, or "" for other errors.
