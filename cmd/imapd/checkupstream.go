@@ -59,9 +59,15 @@ user. Meanwhile the backend may refuse others, so use --connections 1 for regula
 At Dovecot's limit it logs in once more, for the client address ` + upstreamcheck.ProbeClient + `: this shows
 whether Dovecot trusts the node.
 
-Finally, the test tries one wrong password, unless probe_passwords is false. If "tokens" is
-set and you give a password, it also tries one wrong token. It warns if the backend accepts them,
-or offers login methods that Starling lacks. Warnings do not change the exit code.
+Finally, the test tries a wrong password for a made-up user, unless probe_passwords is false.
+If "tokens" is set and you give a password, it also tries a wrong token. The user's own name
+follows only if the made-up user passes the backend's check. The test warns if the backend
+then accepts the login, or if it offers login methods that Starling lacks. Warnings do not
+change the exit code.
+
+--wrong-password always tries the user's own name, even if probe_passwords is false. This
+finds a backend that skips the check only for users whom it knows. The failed login can
+count towards locking the account, so do not use this flag for regular monitoring.
 
 The command asks for the password, unless you use --password-file or --password-stdin.
 --token-file logs in with an OAuth 2.0 token instead, using the first mechanism in "tokens"
@@ -88,6 +94,7 @@ within --cert-days; 4 login refused.`,
 	flags.BoolVar(&f.stdin, "password-stdin", false, "read the password from the first line of standard input")
 	flags.StringVar(&f.options.Mailbox, "mailbox", "INBOX", "`name` of the mailbox to test with, as on the backend")
 	flags.BoolVar(&f.options.Write, "write", false, "create a mailbox and measure how soon the backend reports changes")
+	flags.BoolVar(&f.options.WrongPassword, "wrong-password", false, "try a wrong password under the user's own name")
 	flags.DurationVar(&f.options.Wait, "wait", 10*time.Second, "how long to wait for the backend to report a change, or to accept another connection")
 	flags.IntVar(&f.options.CertDays, "cert-days", 14, "report a fault if the certificate expires within this number of days")
 	flags.IntVar(&f.options.Connections, "connections", upstreamcheck.DefaultConnections,

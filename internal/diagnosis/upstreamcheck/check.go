@@ -77,6 +77,10 @@ func (k *check) run(ctx context.Context) error {
 		const text = "%s: %s is this node itself, or leads back to the nodes: set address in the [[upstream]] to the backend"
 		return &Failure{Text: fmt.Sprintf(text, u.Name, u.HostPort())}
 	}
+	if strings.Contains(c.Greeting(), "Courier") && !k.relays() {
+		k.say("note", `relay mode (mode = "relay") is recommended for Courier: in tracking mode, a poll by another node `+
+			"during a STORE can make Courier give messages new UIDs (docs/reference/quirks.md)")
+	}
 	if lost := LostMechanisms(u, c.Caps()); lost != "" {
 		k.warn("%s", lost)
 	}

@@ -26,6 +26,9 @@ type Options struct {
 	CertDays    int           // a certificate that ends within this number of days is a fault
 	Connections int           // the most that are opened to find the server's limit
 
+	// WrongPassword tries a wrong password under the user's own name, even without probe_passwords.
+	WrongPassword bool
+
 	// Report gets each step as soon as it is done, on the goroutine of Run.
 	Report func(Step)
 }
