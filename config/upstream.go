@@ -27,9 +27,10 @@ type Upstream struct {
 	// password if it has one. Users for whom it names no server go to `address` or to one of
 	// `servers`. See docs/guides/user-lookup.md.
 	Lookup string `toml:"lookup"`
-	// Whether Starling tries a made-up password after a login that `lookup` has not verified, and
-	// refuses the login if the backend accepts that too. `imapd check-upstream` also obeys this. Turn it
-	// off only if the backend accepts everybody on purpose. See docs/reference/password-probes.md.
+	// Whether Starling tests the backend with a made-up user after a login that `lookup` has not
+	// verified, and refuses the login if any password works. `imapd check-upstream` also obeys this.
+	// Turn it off only if the backend accepts everybody on purpose. See
+	// docs/reference/password-probes.md.
 	ProbePasswords bool `toml:"probe_passwords" default:"true"`
 	// How many different servers from `lookup` may be in use at the same time.
 	MaxServers int `toml:"max_servers" default:"1000" min:"1" max:"100000"`
@@ -166,7 +167,8 @@ type Upstream struct {
 	// BackgroundTimeout is for the node's own commands: ResponseTimeout if the file has that key, or else
 	// two minutes.
 	BackgroundTimeout time.Duration `toml:"-" default:"2m"`
-	// How long Starling waits for the backend to read a command.
+	// How long Starling waits for the backend to read a command. If uploads fail because the backend
+	// pauses for longer, raise `keepalive_timeout` too.
 	WriteTimeout time.Duration `toml:"write_timeout" default:"30s" min:"100ms" max:"1h"`
 	// How long Starling keeps a connection on which nothing is acknowledged any more, for example
 	// because a firewall has dropped it. Clients hear of no new mail until then. In relay mode,
