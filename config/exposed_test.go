@@ -7,7 +7,8 @@ import (
 	"testing"
 )
 
-// TestExposed checks that Exposed reports the secrets that all users can read, and nothing else.
+// TestExposed checks that Exposed reports the secrets that all users can read or that are paths,
+// and nothing else.
 func TestExposed(t *testing.T) {
 	dir := t.TempDir()
 	file := func(name, text string, mode os.FileMode) string {
@@ -22,6 +23,7 @@ func TestExposed(t *testing.T) {
 	}
 	open, closed := file("open", "secret", 0o644), file("closed", "secret", 0o640)
 	t.Setenv("T_SECRET", "secret")
+	t.Setenv("T_PATH", closed)
 	for _, c := range []struct {
 		name, doc string
 		mode      os.FileMode
@@ -32,6 +34,13 @@ func TestExposed(t *testing.T) {
 		{"databases without a password", "[[auth.source]]\ndsn = 'sqlite:/srv/users.db'\n[[auth.source]]\ndsn = 'postgres://mail@db/shop'\n", 0o644, nil},
 		{"databases with a password", "[[auth.source]]\ndsn = 'host=db password=s'\n[[auth.source]]\ndsn = 'postgres://mail:s@db/shop'\n", 0o644,
 			[]string{":2: auth.source[0].dsn: every user", ":4: auth.source[1].dsn: every user"}},
+		{"a path", "console.admin_password = '" + closed + "'", 0o600, []string{":1: console.admin_password: the value is the path"}},
+		{"Dovecot's form", "console.admin_password = '<" + closed + "'", 0o600, []string{":1: console.admin_password: the value is the path"}},
+		{"a path in a variable", "console.admin_password = 'env:T_PATH'", 0o600, []string{":1: console.admin_password: the value is the path"}},
+		{"a path as DSN", "store.postgres.dsn = '" + closed + "'", 0o600, []string{":1: store.postgres.dsn: the value is the path"}},
+		{"a missing file", "console.admin_password = '" + closed + "x'", 0o600, nil},
+		{"a directory", "console.admin_password = '" + dir + "'", 0o600, nil},
+		{"a relative path", "console.admin_password = 'exposed.go'", 0o600, nil},
 		{"in a closed file", "[store.s3]\nsecret_key = 's'\n", 0o640, nil},
 		{"named in an open file", "[store]\npostgres.dsn = 'file:" + closed + "'\ns3.secret_key = 'env:T_SECRET'\n", 0o644, nil},
 		{"names an open file in a list", "[[store.shards]]\ndsn = 'file:" + closed + "'\n[[store.shards]]\ndsn = 'file:" + open + "'\n", 0o600,
@@ -45,6 +54,9 @@ func TestExposed(t *testing.T) {
 			continue
 		}
 		for i, f := range got {
+			if strings.Contains(f.String(), closed) {
+				t.Errorf("%s: the warning reveals the secret: %v", c.name, f)
+			}
 			if !strings.HasPrefix(f.String(), path+c.want[i]) {
 				t.Errorf("%s: %v, want ...%s", c.name, f, c.want[i])
 			}
