@@ -100,6 +100,9 @@ func (n *clusterStage) logUpstreams(c *config.Config) {
 	for _, warning := range patternWarnings(c) {
 		n.log.Warn().Str("warning", warning).Msg("a pattern matches no user")
 	}
+	for _, warning := range poolServiceWarnings(c) {
+		n.log.Warn().Str("warning", warning).Msg("a service of a pool ignores the user's server")
+	}
 }
 
 // upstreamOptions returns the options of the store for the backends' mail.
