@@ -72,7 +72,8 @@ func (s *Store) shareBlobs(ctx context.Context) error {
 			b.Close()
 		case marked && mailbox.KindOf(err) == mailbox.NonExistent:
 			return refuse(mailbox.Cannot, op, "the large messages of this mail store are not here: "+
-				"all nodes need the same directory or bucket, and this one has another")
+				"the directory or bucket lacks the store's marker, "+s.markerName()+
+				"; use the same directory or bucket on all nodes, or recreate a lost marker ("+cleanup.LostMarkerDocs+")")
 		case mailbox.KindOf(err) != mailbox.NonExistent:
 			return err
 		default:

@@ -2,6 +2,7 @@ package postgres
 
 import (
 	"context"
+	"fmt"
 	"io"
 	"time"
 
@@ -16,17 +17,17 @@ import (
 // has opened. A blob that is stored there would be missing later, and a deletion would leave the real
 // blob behind.
 func (s *Store) checkBlobsInPlace(ctx context.Context) error {
+	marker, err := s.o.Blobs.Open(ctx, blob.ID(s.system))
+	if mailbox.KindOf(err) == mailbox.NonExistent {
+		return s.lostMarker()
+	}
+	if err == nil {
+		err = marker.Close()
+	}
 	if folder, ok := s.o.Blobs.(optional.ReplaceableBlobs); ok && folder.Replaced() {
 		return s.misplaced()
 	}
-	marker, err := s.o.Blobs.Open(ctx, blob.ID(s.system))
-	if mailbox.KindOf(err) == mailbox.NonExistent {
-		return s.misplaced()
-	}
-	if err != nil {
-		return err
-	}
-	return marker.Close()
+	return err
 }
 
 // missingBlob returns the error for a message whose blob was not found. That is damage, unless the
@@ -97,6 +98,18 @@ func (s *Store) lacksBlobSince(ctx context.Context, since time.Time) (lacks bool
 func (s *Store) misplaced() error {
 	s.cleaner.NoteMisplaced()
 	return unavailable("find large messages", cleanup.ErrMisplaced)
+}
+
+func (s *Store) lostMarker() error {
+	name := s.markerName()
+	s.cleaner.NoteLostMarker(name)
+	return unavailable("find large messages", fmt.Errorf("%w, or has lost the store's marker, %s", cleanup.ErrMisplaced, name))
+}
+
+// markerName tells an operator where the marker belongs.
+func (s *Store) markerName() string {
+	id := blob.ID(s.system).String()
+	return fmt.Sprintf("the object %s (in a directory, the file %s/%s)", id, id[:2], id[2:])
 }
 
 // guardedBlobs is Options.Blobs, but Put fails unless the blobs are in place.

@@ -47,6 +47,39 @@ func TestBlobsReplaced(t *testing.T) {
 	}
 }
 
+// TestLostMarker follows the manual's repair.
+func TestLostMarker(t *testing.T) {
+	o := Options{URL: database(t), Blobs: blobs(t), NoMaintenance: true}
+	s := open(t, o)
+	_, inbox := addAccount(t, s, "ada")
+	large := mail(1, 300_000)
+	id := blob.ID(s.system)
+	if err := o.Blobs.Delete(t.Context(), id); err != nil {
+		t.Fatal(err)
+	}
+
+	_, receiveErr := s.Receive(t.Context(), bytes.NewReader(large), int64(len(large)))
+	_, openErr := Open(t.Context(), o)
+	for _, err := range []error{receiveErr, openErr} {
+		if err == nil || !strings.Contains(err.Error(), id.String()) {
+			t.Errorf("the error does not name the marker: %v", err)
+		}
+	}
+	list := s.cleaner.Problems()
+	if len(list) != 1 || !strings.Contains(list[0].Text, id.String()) || strings.Contains(list[0].Remedy, "restart") {
+		t.Errorf("want one problem that names the marker and advises no restart: %+v", list)
+	}
+
+	line := "This is where the mail store " + id.String() + " keeps large messages.\n"
+	if _, err := o.Blobs.Put(t.Context(), id, strings.NewReader(line)); err != nil {
+		t.Fatal(err)
+	}
+	add(t, s, inbox, large)
+	if err := open(t, o).readMarker(t.Context()); err != nil {
+		t.Errorf("after the repair: %v", err)
+	}
+}
+
 // TestUnmountedBlobsAreNoDamage: SEARCH would leave out a damaged message.
 func TestUnmountedBlobsAreNoDamage(t *testing.T) {
 	folder := &swappableBlobs{Store: blobs(t)}

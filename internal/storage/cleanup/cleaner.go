@@ -211,7 +211,17 @@ func (c *Cleaner) stillOutdated(r *Record) bool {
 func (c *Cleaner) NoteMisplaced() {
 	c.setOwnership(Problem{
 		Text:   "Their directory or bucket was replaced, or is not mounted. New large messages are deferred.",
-		Remedy: "Put it back. If you have moved it or mounted it again, restart the node.",
+		Remedy: "Put it back, with the store's marker. Only then restart the node, if the problem remains.",
+	})
+}
+
+// NoteLostMarker is NoteMisplaced for a directory or bucket without the Marker, which has this name.
+func (c *Cleaner) NoteLostMarker(name string) {
+	c.setOwnership(Problem{
+		Text: "Their directory or bucket was replaced, or is not mounted, or has lost the store's marker, " + name +
+			". New large messages are deferred.",
+		Remedy: "Keep the node running: it cannot start without the marker. " +
+			"Put the directory or bucket back, or recreate the marker (" + LostMarkerDocs + ").",
 	})
 }
 

@@ -86,6 +86,9 @@ func (r *Record) expiry(h History) time.Time {
 	return r.Renewed.Add(LineWait)
 }
 
+// LostMarkerDocs is the section of the manual that explains how to recreate a Marker.
+const LostMarkerDocs = "docs/reference/store-faults.md#a-lost-marker"
+
 // Marker returns the content of the blob that marks the blobs of a store in PostgreSQL. That blob is
 // named after the store's ID.
 func Marker(store blob.ID) string {
