@@ -4,6 +4,14 @@
 // the grammar, package park manages the connections that wait for input, and package stream has the
 // layers of a client's byte stream.
 //
+// Read these files first:
+//
+//	conn.go     a connection's loop: it runs commands, reports changes, and parks
+//	command.go  the table of commands, and the steps that all of them take
+//	session.go  the selected mailbox, and the responses for its changes
+//	idle.go     IDLE
+//	listen.go   notifications between commands
+//
 // At any moment one goroutine owns a connection, or none while it is parked. Only the owner touches
 // a conn, unless a field says otherwise, so the fields need no lock.
 //

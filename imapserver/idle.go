@@ -11,7 +11,7 @@ import (
 )
 
 // beginIdle is IDLE (RFC 9051 §6.3.13). Until DONE the connection runs no command: it is parked,
-// and woken to report changes.
+// and woken to report changes, which conn.tellNow (listen.go) writes.
 func (c *conn) beginIdle() error {
 	if err := c.dec.End(); err != nil {
 		return err
