@@ -120,11 +120,23 @@ func TestReadWaitsForBusyConnection(t *testing.T) {
 }
 
 func TestOnlyReadsEndWithTheirClient(t *testing.T) {
-	for command, wantClosed := range map[string]bool{"SELECT Work": true, `LIST "" Work`: true, "UID COPY 2 Work": false} {
+	for _, test := range []struct {
+		command    string
+		sent       string // the backend hangs at a command with this text
+		wantClosed bool
+	}{
+		{"SELECT Work", "Work", true},
+		{`LIST "" Work`, "Work", true},
+		{"UID COPY 2 Work", "COPY", false},
+		{`STORE 2 +FLAGS (\Seen)`, "STORE", false},
+		{`UID STORE 2 +FLAGS (\Seen)`, "STORE", false},
+		{"EXPUNGE", "EXPUNGE", false},
+		{"RENAME Work Archive", "RENAME", false},
+	} {
 		withSelectedInbox(t, "", func(t *testing.T, r *run, c *client) {
 			var isClosed atomic.Bool
 			hang := func(g *gate, line string) bool {
-				if strings.Contains(line, "Work") {
+				if strings.Contains(line, test.sent) {
 					elapse(time.Minute)
 					_, err := io.WriteString(g.outer, "* OK Hang in there\r\n")
 					isClosed.Store(err != nil)
@@ -132,12 +144,12 @@ func TestOnlyReadsEndWithTheirClient(t *testing.T) {
 				return false
 			}
 			r.backend.locked(func() { r.backend.intercept = hang })
-			c.send(command)
+			c.send(test.command)
 			elapse(time.Second)
 			c.HangUp()
 			elapse(time.Minute)
-			if isClosed.Load() != wantClosed {
-				t.Errorf("%s: the backend's connection is closed: %t", command, isClosed.Load())
+			if isClosed.Load() != test.wantClosed {
+				t.Errorf("%s: the backend's connection is closed: %t", test.command, isClosed.Load())
 			}
 		})
 	}
