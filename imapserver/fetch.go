@@ -53,7 +53,8 @@ func (c *conn) fetch() error {
 	if c.byUID || !f.missed && len(which.Gone) == 0 {
 		return nil
 	}
-	if asksForText(items) {
+	// Libraries discard the messages before a NO, although they may have been marked as read.
+	if asksForText(items) && !f.answered {
 		return errExpunged // after OK, a client might save the missing text as an empty message
 	}
 	c.replyExpunged()
@@ -142,6 +143,7 @@ type fetcher struct {
 	immutableItems int
 	bodyCache      int64 // see bodyCacheSize
 	missed         bool  // a message was expunged while the command ran
+	answered       bool  // the client has got a response for a message
 	failed         error // the last error for a single message; nil: none
 
 	failures int
@@ -356,6 +358,7 @@ func (f *fetcher) message(n uint32, r *mailstore.Row, nowSeen bool) error {
 // that the command has set \Seen; the response then contains the flags even if the client did not
 // ask for them.
 func (f *fetcher) begin(r *tracker.FlagRow, nowSeen bool) {
+	f.answered = true
 	withFlags := f.items.Flags || nowSeen
 	if withFlags && r.Flags.Keywords != "" {
 		f.writeNewKeywords() // otherwise they follow the answer

@@ -79,7 +79,7 @@ func TestBodyCache(t *testing.T) {
 	a.ok(`STORE 1 +FLAGS.SILENT (\Deleted)`)
 	a.ok("EXPUNGE")
 	got, tagged := b.do("FETCH 1:2 (BODY.PEEK[TEXT]<0.3>)")
-	if !strings.HasPrefix(tagged, "NO [EXPUNGEISSUED]") || strings.Contains(strings.Join(got, "\n"), "* 1 FETCH (BODY") {
+	if !strings.HasPrefix(tagged, "OK [EXPUNGEISSUED]") || strings.Contains(strings.Join(got, "\n"), "* 1 FETCH (BODY") {
 		t.Errorf("an expunged message was fetched: %q %s", got, tagged)
 	}
 }
@@ -160,7 +160,7 @@ func (singleBlobError) SingleBlob()   {}
 // TestFetchUnavailable: a bad sector looks like an outage, but must not hide all later mail for ever.
 func TestFetchUnavailable(t *testing.T) {
 	t.Parallel()
-	for end, cause := range map[string]error{"* BYE [UNAVAILABLE]": syscall.EIO, "a NO": singleBlobError{}} {
+	for cause, goesOn := range map[error]bool{syscall.EIO: false, singleBlobError{}: true} {
 		h := newHost(t, imapserver.DefaultSettings())
 		h.deliver(3, 100)
 		h.restart(&failingBodyStore{h.store, map[imap.UID]error{
@@ -171,8 +171,10 @@ func TestFetchUnavailable(t *testing.T) {
 		c.ok("SELECT INBOX")
 		c.send("a FETCH 1:3 (BODY.PEEK[])\r\nb LOGOUT\r\n")
 		got := strings.Join(c.gone(), "\n")
-		if !strings.Contains(got, "* 3 FETCH") || !strings.Contains(got, end) {
-			t.Errorf("got %q, want message 3 and then %q", got, end)
+		for text, want := range map[string]bool{"* 3 FETCH": true, "a OK": false, "a NO": goesOn, "* BYE": goesOn} {
+			if strings.Contains(got, text) != want {
+				t.Errorf("%v: got %q, want %q in it: %t", cause, got, text, want)
+			}
 		}
 	}
 }
@@ -200,7 +202,7 @@ func TestRemoteFetchCache(t *testing.T) {
 			{"FETCH 1 (RFC822.SIZE BODY.PEEK[])", nil, "* 1 FETCH (RFC822.SIZE 7 BODY[] {5}\r\nwhole)\r\n"},
 			{"FETCH 1 BODY.PEEK[TEXT]", []mailstore.RelayedItem{text("text", nil)}, "* 1 FETCH (BODY[TEXT] {4}\r\ntext)\r\n"},
 			{"FETCH 1:2 BODY.PEEK[]", []mailstore.RelayedItem{text("again", nil)},
-				"* 1 FETCH (BODY[] {5}\r\nagain)\r\n. NO [EXPUNGEISSUED] some of the messages no longer exist\r\n"},
+				"* 1 FETCH (BODY[] {5}\r\nagain)\r\n. OK [EXPUNGEISSUED] some of the messages no longer exist\r\n"},
 		} {
 			source.messages, source.asked = []scriptedMessage{{1, step.answer}}, nil
 			conn.Send(". " + step.command + "\r\n")

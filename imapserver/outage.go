@@ -12,16 +12,18 @@ import (
 )
 
 // An outage is either invisible or a disconnection. Many clients take NO for the end of a message, or ignore it,
-// and stop only if their connection breaks (ADR 0075).
+// and stop only if their connection breaks (ADR 0075). Thunderbird forgets an action that is answered with BYE.
 
 var (
 	errReadFailed = &byeError{
-		code: imap.ResponseCodeUnavailable,
-		text: "the mail server is unavailable, try again later",
+		code:   imap.ResponseCodeUnavailable,
+		text:   "the mail server is unavailable, try again later",
+		silent: true,
 	}
 	errWriteFailed = &byeError{
-		code: imap.ResponseCodeUnavailable,
-		text: "the mail server has failed: the command may have been done or not",
+		code:   imap.ResponseCodeUnavailable,
+		text:   "the mail server has failed: the command may or may not have completed",
+		silent: true,
 	}
 	errClosedAfterRefusal = &byeError{
 		code: imap.ResponseCodeUnavailable,
@@ -29,8 +31,8 @@ var (
 	}
 )
 
-// checkOutage follows a command that has ended with err. It returns a BYE if the session must end, and has then
-// written all that precedes it.
+// checkOutage follows a command that has ended with err. It returns a byeError if the session must end, and has
+// then written all responses.
 func (c *conn) checkOutage(cmd wire.Command, err error) error {
 	if err == nil || isFatal(err) || outlastsOutages(cmd.Name) {
 		return nil

@@ -63,8 +63,8 @@ func TestStoreGoesAway(t *testing.T) {
 					time.Sleep(time.Minute)
 					synctest.Wait()
 					answer += conn.Received()
-					if !strings.HasPrefix(answer, "* BYE [UNAVAILABLE]") || strings.Contains(answer, "\n. ") {
-						t.Errorf("got %q, want only BYE", answer)
+					if answer != "" || !conn.Closed() {
+						t.Errorf("got %q, want only the end of the connection", answer)
 					}
 					return
 				}

@@ -160,8 +160,8 @@ func TestAcknowledgedWriteGetsOK(t *testing.T) {
 			c.ok(write.command, write.acknowledgement)
 			c.refused("NOOP", "[UNAVAILABLE]")
 			if write.isStillDown {
-				if answer := c.run(write.next); !strings.HasPrefix(answer, "* BYE [UNAVAILABLE]") {
-					s.Errorf("%s: got %q, want BYE", write.next, answer)
+				if answer := c.run(write.next); answer != closed {
+					s.Errorf("%s: got %q, want only the end of the connection", write.next, answer)
 				}
 				return
 			}

@@ -32,7 +32,7 @@ func Fault(op string, err error, writes bool) error {
 	case isStatus:
 		return refused(op, statusKind(e), e, err)
 	case writes:
-		const text = "the server's answer was lost: the command may have been done or not"
+		const text = "the server's answer was lost: the command may or may not have completed"
 		return &mailbox.Error{Kind: mailbox.Unknown, Op: op, Text: text, Err: err}
 	}
 	return &mailbox.Error{Kind: mailbox.Unavailable, Op: op, Err: err}

@@ -5,6 +5,7 @@ package proxy
 import (
 	"bytes"
 	"encoding/base64"
+	"errors"
 	"fmt"
 	"io"
 	"net"
@@ -128,7 +129,8 @@ func (a *account) do(s step) ([]string, error) {
 	} else {
 		list, err = c.say(a.expand(s.text, c))
 	}
-	if slices.ContainsFunc(list, func(r string) bool { return strings.HasPrefix(r, "* BYE") }) {
+	saidBye := slices.ContainsFunc(list, func(r string) bool { return strings.HasPrefix(r, "* BYE") })
+	if saidBye || !s.wait && errors.Is(err, io.EOF) {
 		c.Conn.Close()
 		delete(a.clients, s.client)
 		err = nil

@@ -41,8 +41,12 @@ func TestFetchMeetsForeignExpunge(t *testing.T) {
 		} {
 			for _, items := range list {
 				got, status := r.sender.responses("FETCH 2:4 " + items)
-				if !strings.HasPrefix(status, want+" [EXPUNGEISSUED]") || !slices.ContainsFunc(got, hasPrefix("* 4 FETCH")) {
-					t.Errorf("%s: got %q and %s, want the other messages and %s", items, got, status, want)
+				if !strings.HasPrefix(status, "OK [EXPUNGEISSUED]") || !slices.ContainsFunc(got, hasPrefix("* 4 FETCH")) {
+					t.Errorf("%s: got %q and %s, want the other messages and OK", items, got, status)
+				}
+				_, status = r.sender.responses("FETCH 3 " + items)
+				if !strings.HasPrefix(status, want+" [EXPUNGEISSUED]") {
+					t.Errorf("%s of only the expunged message: got %s, want %s", items, status, want)
 				}
 			}
 		}

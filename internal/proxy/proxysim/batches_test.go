@@ -218,7 +218,7 @@ func TestOutageInBatch(t *testing.T) {
 			restartDuring(r, name)
 			answers := r.sender.pipeline(numbered(command))
 			if countAnswers(answers[:acknowledged], " OK") != acknowledged || countAnswers(answers, noAnswer) != batchSize-acknowledged {
-				t.Errorf("got %q, want %d times OK, and then BYE", answers, acknowledged)
+				t.Errorf("got %q, want %d times OK, and then no answer", answers, acknowledged)
 			}
 			if added := len(r.uidsOf("Lists")) - before; added != acknowledged {
 				t.Errorf("%d messages were added, want %d", added, acknowledged)

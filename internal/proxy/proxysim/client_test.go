@@ -102,6 +102,10 @@ func (c *client) await(from int, matches func(text string) bool) []line {
 	}
 }
 
+func (c *client) isClosedWithoutBye() bool {
+	return c.Closed() && c.find(0, hasPrefix("* BYE")) == nil
+}
+
 func hasPrefix(prefix string) func(text string) bool {
 	return func(text string) bool { return strings.HasPrefix(text, prefix) }
 }

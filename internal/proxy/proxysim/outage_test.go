@@ -136,9 +136,9 @@ func playFiling(t *testing.T, seed uint64, proxied bool) {
 	}
 }
 
-// wantBye checks that a command ends the session without a tagged response, and that neither it nor the
+// wantDisconnection checks that a command ends the session without a tagged response, and that neither it nor the
 // commands behind it change anything.
-func wantBye(t *testing.T, r *run, c *client, command string) {
+func wantDisconnection(t *testing.T, r *run, c *client, command string) {
 	t.Helper()
 	backend := &writeRun{run: r, admin: r.writers[phone.account()]}
 	before := backend.state()
@@ -146,8 +146,8 @@ func wantBye(t *testing.T, r *run, c *client, command string) {
 	c.send("CREATE Later")
 	elapse(3 * longOutage)
 	got := c.answer(request)
-	if got != noAnswer || c.find(request.position, hasPrefix("* BYE [UNAVAILABLE]")) == nil {
-		t.Errorf("%q: got %s, want only BYE", command, got)
+	if got != noAnswer || !c.isClosedWithoutBye() {
+		t.Errorf("%q: got %s, want only the end of the connection", command, got)
 	}
 	if after := backend.state(); !slices.Equal(after, before) {
 		t.Errorf("%q: got\n%q\nwant\n%q", command, after, before)
@@ -176,7 +176,7 @@ func TestOutageEndsSession(t *testing.T) {
 			t.Run(name, func(t *testing.T) {
 				withSelectedInbox(t, test.hidden, func(t *testing.T, r *run, c *client) {
 					fault(r.backend, test.sent)
-					wantBye(t, r, c, test.command)
+					wantDisconnection(t, r, c, test.command)
 				})
 			})
 		}
@@ -205,7 +205,7 @@ func wantOK(t *testing.T, c *client, commands ...string) {
 	}
 }
 
-// TestOutageEndsOnlyBusySessions: each command that needs the backend gets BYE, and waiting clients stay.
+// TestOutageEndsOnlyBusySessions: each command that needs the backend ends its session, and waiting clients stay.
 func TestOutageEndsOnlyBusySessions(t *testing.T) {
 	for _, command := range []string{
 		"UID FETCH 2 BODY.PEEK[]", "FETCH 1:* BODY[]", `STORE 1 +FLAGS (\Deleted)`, `UID STORE 1 FLAGS (\Seen)`,
@@ -218,7 +218,7 @@ func TestOutageEndsOnlyBusySessions(t *testing.T) {
 			waiting.idle()
 			go r.backend.restart(longOutage)
 			elapse(time.Second)
-			wantBye(t, r, c, command)
+			wantDisconnection(t, r, c, command)
 			waiting.done()
 			wantOK(t, waiting, "FETCH 2 BODY.PEEK[]")
 		})
@@ -249,6 +249,9 @@ func TestRefusalBeforeHangUp(t *testing.T) {
 				refusal := c.run(test.command)
 				elapse(5 * time.Second)
 				next := c.run("CREATE Later")
+				if c.isClosedWithoutBye() {
+					t.Errorf("%q, %s: no BYE follows the refusal", test.command, code)
+				}
 				if refusal != "NO" || next != want {
 					t.Errorf("%q, %s: got %s and then %s, want NO and %s", test.command, code, refusal, next, want)
 				}
@@ -303,7 +306,7 @@ func TestReadsInOutage(t *testing.T) {
 					got, status := c.responses(read)
 					interrupted = hasBegun()
 					r.backend.endOutage()
-					hasEnded := status == noAnswer && c.find(0, hasPrefix("* BYE [UNAVAILABLE]")) != nil
+					hasEnded := status == noAnswer && c.isClosedWithoutBye()
 					if hasEnded {
 						return
 					}
