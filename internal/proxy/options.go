@@ -139,6 +139,7 @@ func (p *Proxy) serverOptions(u *config.Upstream, common *config.Proxy, dialer *
 		},
 		Compress:      u.Compress,
 		KeepDelimiter: u.KeepSeparator,
+		Relayed:       u.Mode == config.ModeRelay,
 	}
 	o.Forward = u.ForwardAddress
 	o.ShareAddresses = u.ShareAddresses

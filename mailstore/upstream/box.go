@@ -286,17 +286,21 @@ const (
 // selected already. The caller may then have to send a NOOP, so that the server reports the latest
 // changes on c.
 func (s *Store) selectBox(ctx context.Context, b *box, c *conn.Conn, mode selectMode) (before bool, err error) {
-	readOnly := mode == selectReadOnly
 	b.noteUse(c)
-	if w := b.want(readOnly); w.Suits(c.Selected()) {
+	if w := b.want(mode == selectReadOnly); w.Suits(c.Selected()) {
 		return true, nil
 	}
-	sel := conn.Select{Mailbox: b.name, ReadOnly: readOnly}
-	err = c.Do(ctx, &sel)
+	return false, s.reselectBox(ctx, b, c, mode)
+}
+
+// reselectBox is selectBox, but always sends the command.
+func (s *Store) reselectBox(ctx context.Context, b *box, c *conn.Conn, mode selectMode) error {
+	sel := conn.Select{Mailbox: b.name, ReadOnly: mode == selectReadOnly}
+	err := c.Do(ctx, &sel)
 	if err == nil && sel.UIDValidity != b.uidValidity && !b.onlyName {
 		err = ErrUIDValidity
 	}
-	return false, b.fault(s, "select mailbox", err)
+	return b.fault(s, "select mailbox", err)
 }
 
 // fault returns the error for the caller of op. If err means that the mailbox was deleted or

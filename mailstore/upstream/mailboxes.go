@@ -235,7 +235,8 @@ func (s *Store) completeValidity(ctx context.Context, c *conn.Conn, l *mailboxLo
 // tracker will need next, unless the mailbox has a mirror.
 func (s *Store) statusByOpening(ctx context.Context, sess *session, c *conn.Conn, serverName string, o *opening) (conn.Status, error) {
 	mustEnable := sess.can(imap.CapCondStore) && !sess.qresync
-	*o = opening{sel: conn.Select{Mailbox: serverName, ReadOnly: o.sel.ReadOnly, CondStore: mustEnable}, lists: o.lists}
+	readOnly := o.sel.ReadOnly && sess.mayExamine()
+	*o = opening{sel: conn.Select{Mailbox: serverName, ReadOnly: readOnly, CondStore: mustEnable}, lists: o.lists}
 	if sess.qresync && clientSelectOf(ctx) != nil {
 		o.all = listOfUIDs()
 	}
@@ -256,7 +257,7 @@ func (s *Store) statusByOpening(ctx context.Context, sess *session, c *conn.Conn
 	}
 	// Until a mailbox has had a message or a SELECT, Courier sends the current time as UIDVALIDITY. SELECT
 	// changes nothing else in an empty mailbox. But a connection that stayed after it would take \Recent
-	// from new messages.
+	// from new messages. A proxy in front of Courier may hide its greeting.
 	sel := conn.Select{Mailbox: serverName}
 	o.listing = nil
 	err = c.Do(ctx, &sel, &conn.Select{Mailbox: serverName, ReadOnly: true})

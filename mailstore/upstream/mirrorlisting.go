@@ -106,7 +106,8 @@ func (f *mirrorSyncer) list(ctx context.Context, c *conn.Conn, trusted bool) err
 	if trusted {
 		base = f.findBaseline()
 	}
-	l, err := f.read(ctx, c, selectMode(!isWritable(c, f.box.name)), base)
+	readOnly := f.box.session.mayExamine() && !isWritable(c, f.box.name)
+	l, err := f.read(ctx, c, selectMode(readOnly), base)
 	if err != nil {
 		return err
 	}

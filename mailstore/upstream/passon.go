@@ -170,6 +170,9 @@ func (p *passing) command() *conn.Raw {
 // run runs the command on a connection.
 func (p *passing) run(ctx context.Context, l *connpool.Lease) (*conn.Raw, error) {
 	x := p.command()
+	if err := p.restoreReadOnly(ctx, l.Conn); err != nil {
+		return x, err
+	}
 	if p.byUID() {
 		if _, err := p.store.selectBox(ctx, p.selected, l.Conn, selectMode(p.ReadOnly)); err != nil {
 			return x, err

@@ -8,13 +8,13 @@ import (
 	"hash/crc32"
 	"io"
 	"slices"
-	"strings"
 	"time"
 
 	"github.com/emersion/go-imap/v2"
 
 	"github.com/starling-mail/starling/imapserver/wire"
 	"github.com/starling-mail/starling/internal/proxy/connpool"
+	"github.com/starling-mail/starling/internal/proxy/courier"
 	"github.com/starling-mail/starling/mailbox"
 	"github.com/starling-mail/starling/mailbox/uidset"
 	"github.com/starling-mail/starling/mailstore"
@@ -22,7 +22,7 @@ import (
 	"github.com/starling-mail/starling/message"
 )
 
-// A Peeker reads an account on one connection, and changes nothing there.
+// A Peeker reads an account on one connection, and changes nothing there, except \Recent at Courier.
 type Peeker struct {
 	// TextLimit, if not 0, makes Fetch return the text of each message, up to this many bytes.
 	TextLimit int
@@ -46,10 +46,11 @@ func (s *Store) Peek(ctx context.Context, l RoutedLogin, f func(*Peeker) error) 
 			return Fault("login", err, false)
 		}
 		sess := &session{
-			id:        AccountID(sv.o.Name, l.Account),
-			caps:      c.Caps(),
-			namesOnly: !lasting,
-			delimiter: c.Delimiter(),
+			id:           AccountID(sv.o.Name, l.Account),
+			caps:         c.Caps(),
+			namesOnly:    !lasting,
+			unstableUIDs: sv.hasUnstableUIDs(c),
+			delimiter:    c.Delimiter(),
 		}
 		if own := c.Namespaces().Personal; len(own) > 0 {
 			sess.delimiter = own[0].Delimiter
@@ -163,7 +164,7 @@ func (p *Peeker) Statuses(ctx context.Context, names []string) []PeekedStatus {
 // Courier keeps no UIDs for it, and answers with the current time. So on this server SettleValidity
 // selects the mailbox, which takes \Recent from its messages. Call it only for an unknown UIDVALIDITY.
 func (p *Peeker) SettleValidity(ctx context.Context, status PeekedStatus) PeekedStatus {
-	if status.Err != nil || !strings.Contains(p.c.Greeting(), "Courier") {
+	if status.Err != nil || !courier.IsGreeting(p.c.Greeting()) {
 		return status
 	}
 	name := p.acc.serverName(status.Name)
@@ -242,7 +243,7 @@ func (p *Peeker) OpenFirst(ctx context.Context, box *mailstore.Info, uids imap.U
 
 // open selects a mailbox and searches among uids. The search needs no key of its own.
 func (p *Peeker) open(ctx context.Context, box *mailstore.Info, uids imap.UIDSet, search conn.Search) (imap.UIDSet, error) {
-	sel := conn.Select{Mailbox: p.acc.serverName(box.Name), ReadOnly: true}
+	sel := conn.Select{Mailbox: p.acc.serverName(box.Name), ReadOnly: p.acc.mayExamine()}
 	keys := wire.SearchAnd{wire.SearchSet{Set: uids}}
 	if search.Key != nil {
 		keys = append(keys, search.Key)

@@ -11,6 +11,7 @@ import (
 
 	"github.com/starling-mail/starling/internal/base/ending"
 	"github.com/starling-mail/starling/internal/proxy/connpool"
+	"github.com/starling-mail/starling/internal/proxy/courier"
 	"github.com/starling-mail/starling/internal/proxy/imaprelay"
 	"github.com/starling-mail/starling/internal/proxy/loginroute"
 	"github.com/starling-mail/starling/mailbox"
@@ -42,15 +43,16 @@ type relayedAccount struct {
 
 // A relayedSession is the login of one client. It implements imaprelay.Backend.
 type relayedSession struct {
-	link      imaprelay.Link
-	account   *relayedAccount
-	server    *server
-	pinned    *connpool.Account // keeps the user on the server; nil if the backend has only one
-	stopFence func() bool       // nil unless pinned is set
-	address   string            // of the server
-	user      string            // RoutedLogin.User
-	loginName string            // RoutedLogin.Name
-	lastHint  atomic.Uint64     // the Line of the session's own latest hint
+	link         imaprelay.Link
+	account      *relayedAccount
+	server       *server
+	pinned       *connpool.Account // keeps the user on the server; nil if the backend has only one
+	stopFence    func() bool       // nil unless pinned is set
+	address      string            // of the server
+	user         string            // RoutedLogin.User
+	loginName    string            // RoutedLogin.Name
+	lastHint     atomic.Uint64     // the Line of the session's own latest hint
+	unstableUIDs bool              // the server is Courier; see unstableuids.go
 
 	mu       sync.Mutex
 	holder   mailbox.CredentialHolder
@@ -101,6 +103,7 @@ func (r *Relays) connect(ctx context.Context, sv *server, af *affinity, l *Route
 		return nil, l.refusal(unavailable(err))
 	}
 	session := &relayedSession{link: *link, server: sv, address: sv.o.Dialer.Addr, user: l.User, loginName: l.Name}
+	session.unstableUIDs = courier.IsGreeting(c.Greeting())
 	if af != nil {
 		session.address = cmp.Or(af.place.Address, session.address)
 

@@ -1,12 +1,15 @@
 package upstream_test
 
 import (
+	"bufio"
 	"errors"
 	"fmt"
 	"io"
 	"math/rand/v2"
+	"net"
 	"os"
 	"slices"
+	"strings"
 	"sync"
 	"sync/atomic"
 	"testing"
@@ -244,6 +247,55 @@ func TestRelayAfterReload(t *testing.T) {
 		l.relays.EndOutdated()
 		if got, want := l.loggedOut.Load(), revision != ""; got != want {
 			t.Errorf("revision %q: logged out is %v, want %v", revision, got, want)
+		}
+	}
+}
+
+// greeter returns the address of a server that answers each command with OK.
+func greeter(t *testing.T, greeting string) string {
+	listener, err := net.Listen("tcp", "127.0.0.1:0")
+	if err != nil {
+		t.Fatal(err)
+	}
+	var running sync.WaitGroup
+	t.Cleanup(running.Wait)
+	t.Cleanup(func() { listener.Close() })
+	serve := func(c net.Conn) {
+		defer c.Close()
+		const ok = "%s OK [CAPABILITY IMAP4rev1] %s\r\n"
+		fmt.Fprintf(c, ok, "*", greeting)
+		lines := bufio.NewScanner(c)
+		for lines.Scan() {
+			tag, _, _ := strings.Cut(lines.Text(), " ")
+			fmt.Fprintf(c, ok, tag, "done")
+		}
+	}
+	running.Go(func() {
+		for {
+			c, err := listener.Accept()
+			if err != nil {
+				return
+			}
+			running.Go(func() { serve(c) })
+		}
+	})
+	return listener.Addr().String()
+}
+
+func TestRelayedWriteSendsNoHintAtCourier(t *testing.T) {
+	for greeting, want := range map[string]int32{"Courier-IMAP ready.": 0, "Dovecot ready.": 2} {
+		l := newRelayLab(t, greeter(t, greeting), false)
+		inbox := imaprelay.Mailbox{Name: mailbox.Inbox, UIDValidity: 1}
+		writer := l.relayed(nil, inbox)
+		other := l.relayed(nil, inbox)
+		writer.Changed(inbox)
+		writer.Changed(imaprelay.Mailbox{Name: mailbox.Inbox})
+		if got := other.hints.Swap(0); got != want {
+			t.Errorf("%s: got %d hints of writes, want %d", greeting, got, want)
+		}
+		l.relays.Hint("ada")
+		if other.hints.Load() == 0 {
+			t.Errorf("%s: got no hint of a delivery", greeting)
 		}
 	}
 }

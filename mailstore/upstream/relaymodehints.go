@@ -35,6 +35,9 @@ func hintEvent(account mailbox.AccountID, box mailbox.ID, line uint64) mailbox.E
 
 // Changed implements imaprelay.Backend.
 func (s *relayedSession) Changed(box imaprelay.Mailbox) {
+	if s.unstableUIDs {
+		return // the others would scan the mailbox during the next STORE
+	}
 	a := s.account
 	store := a.relays.store
 	line := rand.Uint64()

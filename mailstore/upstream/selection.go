@@ -15,7 +15,7 @@ import (
 type readTarget struct {
 	session    connpool.Session
 	owner      uint64        // see box.contentKey
-	want       connpool.Want // read-only, so that \Seen does not change
+	want       connpool.Want // read-only if possible, so that \Recent does not change
 	hasModSeqs bool          // the server numbers the changes
 	// noteUse is called before commands use the mailbox on a connection.
 	noteUse func(c *conn.Conn)
@@ -33,7 +33,7 @@ func (s *Store) readTarget(ctx context.Context, id mailbox.ID) (readTarget, erro
 	return readTarget{
 		session:    b.session.Session,
 		owner:      b.contentKey(),
-		want:       b.want(true),
+		want:       b.want(b.session.mayExamine()),
 		hasModSeqs: b.Line != 0,
 		noteUse:    b.noteUse,
 		catchUp:    b.catchUp,
@@ -50,8 +50,8 @@ func (p readTarget) lease(ctx context.Context) (*connpool.Lease, error) {
 	return l, err
 }
 
-// A selection ensures that a connection has the right mailbox selected. If necessary, it sends
-// EXAMINE in one write with the first command. The results of that command may be used only after
+// A selection ensures that a connection has the right mailbox selected. If necessary, it opens
+// the mailbox in one write with the first command. The results of that command may be used only after
 // check has succeeded.
 type selection struct {
 	readTarget
@@ -68,7 +68,7 @@ func (p readTarget) selection(c *conn.Conn, upTo imap.UID) *selection {
 	// 9051 §5.2). So select the mailbox again. A NOOP in the same write would not be enough:
 	// Dovecot looks for new messages only after the following command.
 	if !p.want.Suits(c.Selected()) || upTo >= c.UIDNext() {
-		v.sel = &conn.Select{Mailbox: p.want.Mailbox, ReadOnly: !isWritable(c, p.want.Mailbox)}
+		v.sel = &conn.Select{Mailbox: p.want.Mailbox, ReadOnly: p.want.ReadOnly && !isWritable(c, p.want.Mailbox)}
 		v.pending = []conn.Command{v.sel}
 	}
 	return v

@@ -52,6 +52,8 @@ type ServerOptions struct {
 	Compress bool
 	// KeepDelimiter shows clients the server's hierarchy delimiter instead of "/".
 	KeepDelimiter bool
+	// Relayed means that clients log in by Relays, so that the Store only watches their mailboxes.
+	Relayed bool
 }
 
 // A Master is a user of the server who may act for all others. The server still verifies each login

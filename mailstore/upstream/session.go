@@ -34,6 +34,7 @@ type session struct {
 	caps          imap.CapSet // after the login
 	qresync       bool        // QRESYNC was enabled: the server numbers changes itself
 	namesOnly     bool        // the server has no lasting mailbox IDs: names identify mailboxes
+	unstableUIDs  bool        // see server.hasUnstableUIDs
 	noSizes       bool        // see StoreOptions.SizesOnDemand
 	noCounts      bool        // see StoreOptions.NoWebhooks
 	hasListeners  func() bool // see StoreOptions.HasListeners; may be nil
@@ -180,6 +181,7 @@ func (s *Store) dropSession(sess *session) {
 func (sess *session) learnServer(ctx context.Context) error {
 	return sess.Run(ctx, connpool.Want{}, func(c *conn.Conn) error {
 		sess.caps, sess.qresync = c.Caps(), c.QResync()
+		sess.unstableUIDs = sess.server.hasUnstableUIDs(c)
 		lasting, err := lastingIDs(ctx, c)
 		if err != nil {
 			return err

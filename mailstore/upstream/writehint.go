@@ -20,6 +20,9 @@ func IsHint(e *mailbox.Event) bool {
 
 // tellOthers sends a hint after a client's write. written is nil if the messages are not known.
 func (s *Store) tellOthers(b *box, written imap.UIDSet) {
+	if b.session.unstableUIDs {
+		return // the others would scan the mailbox during the next STORE
+	}
 	hint := b.hint(progress{rand.Uint64(), hintModSeq})
 	hint.Added = bounded(written)
 	b.lastHint.Store(hint)
@@ -80,6 +83,7 @@ func (a *accountWatcher) onEvent(b *box, e mailbox.Event) {
 		case isHint && c != b.lastHint.Load():
 			a.session.Hint()
 			w.remind(c.Added)
+		case a.session.unstableUIDs && len(c.Added) == 0: // the event of a STORE must not act as a hint
 		case !isHint && !b.isPublisher.Load() && a.lacksIdle(w) && !w.knows(&conn.StatusData{HighestModSeq: c.ModSeq}):
 			w.remind(nil)
 		}

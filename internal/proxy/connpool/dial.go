@@ -13,6 +13,7 @@ import (
 
 	"github.com/starling-mail/starling/internal/base/shortage"
 	"github.com/starling-mail/starling/internal/proxy/connpool/scheduler"
+	"github.com/starling-mail/starling/internal/proxy/courier"
 	"github.com/starling-mail/starling/internal/proxy/refusal"
 	"github.com/starling-mail/starling/mailstore/upstream/conn"
 )
@@ -167,6 +168,9 @@ func (s *Server) dial(ctx context.Context, at *attempt, auth conn.Auth, turn *sc
 		}
 		c.Close()
 		return nil, true, err
+	}
+	if courier.IsGreeting(c.Greeting()) {
+		c.Locks = s.locks.NewHolder(name)
 	}
 	return c, true, nil
 }

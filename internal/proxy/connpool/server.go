@@ -17,6 +17,7 @@ import (
 	"github.com/starling-mail/starling/imapserver/park"
 	"github.com/starling-mail/starling/internal/base/departure"
 	"github.com/starling-mail/starling/internal/proxy/connpool/scheduler"
+	"github.com/starling-mail/starling/internal/proxy/courier"
 	"github.com/starling-mail/starling/mailbox"
 	"github.com/starling-mail/starling/mailstore"
 	"github.com/starling-mail/starling/mailstore/upstream/conn"
@@ -36,6 +37,7 @@ type Server struct {
 	derived  atomic.Pointer[derivedLimits]
 	shedding *rate.Limiter // see shedRate
 	lot      *park.Lot     // of the connections in IDLE
+	locks    courier.Locks
 
 	limitLines seldom.Lines // log lines about limits of connections
 	oddLines   seldom.Lines // log lines about invalid responses

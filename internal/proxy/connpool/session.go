@@ -167,7 +167,11 @@ func (s Session) ExpectAnswer(l *Lease, until context.Context) (answered func())
 		timer = time.AfterFunc(a.server.limits().Stall(), func() {
 			a.mu.Lock()
 			defer a.mu.Unlock()
-			if !done {
+			switch {
+			case done:
+			case l.Locks.Waits(): // the command was not sent yet
+				timer.Reset(a.server.limits().Stall())
+			default:
 				hung = true
 				a.server.noteHung(a.name)
 				a.step(scheduler.Hung{Conn: l.connection.id, Hung: true})

@@ -68,6 +68,9 @@ func (g *gate) respond(data []byte) {
 	if !g.greeted && s.dovecot {
 		text = strings.Replace(text, "] ", "] Dovecot ", 1)
 	}
+	if !g.greeted && s.courier {
+		text = strings.Replace(text, "] ", "] Courier-IMAP ", 1)
+	}
 	g.greeted = true
 	g.noteOpening(text)
 	if g.fromNode {

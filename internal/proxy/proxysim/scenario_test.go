@@ -122,6 +122,7 @@ type scenario struct {
 	// dovecot makes the backend greet like Dovecot, whose IDLE a node trusts from the start. It
 	// also reports mod-sequences as Dovecot does.
 	dovecot    bool
+	courier    bool          // the backend greets like Courier
 	noWebhooks bool          // see upstream.StoreOptions
 	noTrust    bool          // the backend checks each login, and a node closes an account with its last client
 	roundTrip  time.Duration // to the backend

@@ -16,6 +16,7 @@ import (
 
 	"github.com/starling-mail/starling/imapserver/park"
 	"github.com/starling-mail/starling/internal/base/clientcommand"
+	"github.com/starling-mail/starling/internal/proxy/courier"
 	"github.com/starling-mail/starling/internal/proxy/fence"
 	"github.com/starling-mail/starling/mailbox"
 )
@@ -45,6 +46,9 @@ type Conn struct {
 	Odd func(response string)
 	// TokenRenewAt is Token.RenewAt of a login with Auth.WithToken, and otherwise zero.
 	TokenRenewAt time.Time
+	// Locks, if set, makes commands that scan or rename the files of a mailbox wait for those of other
+	// connections. Starling's pool sets it for Courier.
+	Locks *courier.Holder
 
 	dialer     *Dialer
 	serverName string    // in the server's certificate, unless dialer.TLS has another one
@@ -85,10 +89,11 @@ type Conn struct {
 	alerts   *Alerts     // nil before the first ALERT or ShareAlerts
 	idling   *parkedIdle // of the StartIdle in progress
 
-	closed atomic.Bool
-	mu     sync.Mutex
-	err    error      // why the connection ended
-	spot   *park.Spot // nil before the first StartIdle
+	closed     atomic.Bool
+	mu         sync.Mutex
+	err        error      // why the connection ended
+	spot       *park.Spot // nil before the first StartIdle
+	cancelLock func()     // ends the latest wait for Locks; may be nil
 }
 
 // A pending is a command that was sent, with its tag.
@@ -198,6 +203,9 @@ func (c *Conn) end(err error) error {
 			c.socket.observer.Closed()
 		}
 		c.unpark()
+		if c.cancelLock != nil {
+			c.cancelLock()
+		}
 		_ = fence.Close(c.socket.Conn) // not tls.Conn.Close, which waits for the server to accept close_notify
 	}
 	return c.err
@@ -224,6 +232,7 @@ func (c *Conn) begin(ctx context.Context) (finish func(error) error, err error) 
 			// return no error.
 			_ = c.end(&NetworkError{Op: "wait", Err: context.Cause(ctx)})
 		}
+		c.Locks.Unlock()
 		c.socket.serve(nil, nil)
 		c.observeCommands(err)
 		clear(c.pending)
@@ -298,6 +307,14 @@ func (c *Conn) isDone(cmd Command) bool {
 
 // send writes commands.
 func (c *Conn) send(cmds []Command) error {
+	if c.Locks != nil {
+		return c.sendWithLocks(cmds)
+	}
+	return c.pipeline(cmds)
+}
+
+// pipeline writes commands together, unless their responses would be ambiguous.
+func (c *Conn) pipeline(cmds []Command) error {
 	for _, cmd := range cmds {
 		if c.ambiguous(cmd) {
 			if err := c.w.flush(); err != nil {

@@ -19,6 +19,9 @@ func (c *Conn) IdleThenNoop(ctx, until context.Context, wanted func() bool) erro
 	if err != nil {
 		return err
 	}
+	if err := c.lock(c.scannedByIdle()); err != nil {
+		return finish(err)
+	}
 	err = c.run([]Command{&idle{until: until, wantsNoop: wanted}})
 	c.r.waiting = false
 	return finish(err)
@@ -40,6 +43,7 @@ func (i *idle) write(w *writer) {
 	if w.dead() {
 		return
 	}
+	c.Locks.Unlock()
 	w.e.Buf = nil
 	c.r.waiting = true
 	c.socket.await(awaitNews)
@@ -50,8 +54,12 @@ func (i *idle) write(w *writer) {
 		noop.tag = c.tag()
 		c.pending = append(c.pending, noop)
 	}
+	scanned := c.scannedByIdle()
 	stop := context.AfterFunc(i.until, func() {
 		defer close(done)
+		if err := c.lock(scanned); err != nil {
+			return // the connection has ended
+		}
 		// Set the timeout first, because the answer may arrive before Write returns.
 		c.socket.await(awaitResponse)
 		text := "DONE\r\n"

@@ -69,6 +69,10 @@ func (i *parkedIdle) begin(ctx context.Context) {
 	}
 	i.finish = finish
 	i.stopWaking = context.AfterFunc(i.until, c.spot.Wake)
+	if err := c.lock(c.scannedByIdle()); err != nil {
+		i.end(err)
+		return
+	}
 	if err := c.send([]Command{&simple{line: "IDLE"}}); err != nil {
 		i.end(err)
 		return
@@ -78,6 +82,7 @@ func (i *parkedIdle) begin(ctx context.Context) {
 		i.end(err)
 		return
 	}
+	c.Locks.Unlock()
 	c.w.e.Buf = nil
 	c.r.waiting = true
 	i.resume(park.Woken)
@@ -112,6 +117,9 @@ func (i *parkedIdle) sendDone() error {
 		return i.command.cmd.reply().Err
 	}
 	if err := c.Err(); err != nil {
+		return err
+	}
+	if err := c.lock(c.scannedByIdle()); err != nil {
 		return err
 	}
 	text := "DONE\r\n"
