@@ -17,7 +17,8 @@ import (
 
 // A link forwards connections to a server. It can make that server seem to restart or to pause.
 type link struct {
-	address string
+	address  string
+	breaksAt func(line string) bool
 
 	mu          sync.Mutex
 	conns       []net.Conn
@@ -27,9 +28,15 @@ type link struct {
 
 // newLink returns a link that calls beforeLine for each line of a client.
 func newLink(t *testing.T, server string, beforeLine func()) *link {
+	return newBreakingLink(t, server, beforeLine, func(string) bool { return false })
+}
+
+// newBreakingLink is newLink, but closes a connection in place of each command or response for which
+// breaksAt returns true.
+func newBreakingLink(t *testing.T, server string, beforeLine func(), breaksAt func(line string) bool) *link {
 	listener, err := net.Listen("tcp", "127.0.0.1:0")
 	e2e.Must(t, err)
-	l := &link{address: listener.Addr().String()}
+	l := &link{address: listener.Addr().String(), breaksAt: breaksAt}
 	var running sync.WaitGroup
 	running.Go(func() {
 		for {
@@ -61,20 +68,26 @@ func (l *link) forward(near net.Conn, server string, beforeLine func()) {
 	defer responses.Wait()
 	defer far.Close()
 	responses.Go(func() {
-		_, _ = io.Copy(near, far)
+		l.copyLines(near, far, func() {})
 		near.Close()
 	})
+	l.copyLines(far, near, func() {
+		beforeLine()
+		l.awaitEndOfPause()
+	})
+}
 
-	input := bufio.NewReader(near)
-	output := bufio.NewWriter(far)
+func (l *link) copyLines(to io.Writer, from io.Reader, beforeLine func()) {
+	input := bufio.NewReader(from)
+	output := bufio.NewWriter(to)
+	defer output.Flush()
 	for {
 		line, err := input.ReadString('\n')
-		if err != nil {
+		if err != nil || l.breaksAt(line) {
 			return
 		}
 		beforeLine()
-		l.awaitEndOfPause()
-		_, _ = output.WriteString(line) // the responses end too
+		_, _ = output.WriteString(line) // the other direction ends too
 		if input.Buffered() == 0 {      // pipelined commands stay together
 			_ = output.Flush()
 		}
