@@ -29,7 +29,7 @@ const webhookGroup = "webhook:"
 type eventStage struct {
 	*clusterStage
 	deferrals deferralState
-	runner    *durable.Runner
+	runner    *groupRunner
 	holder    string // this process's name in the leases of durable groups
 
 	hooks     []*webhook.Hook // in the order of the configuration
@@ -57,7 +57,7 @@ func newEventStage(previous *clusterStage, c *config.Config) (*eventStage, error
 		holder:       holder,
 		hookNames:    webhook.NewNames(previous.store),
 		search:       previous.newSearchIndex(c),
-		runner: durable.New(durable.Options{
+		runner: newGroupRunner(durable.Options{
 			Sources:   previous.store.GroupSources(),
 			Node:      holder,
 			Bus:       previous.bus,
@@ -67,7 +67,7 @@ func newEventStage(previous *clusterStage, c *config.Config) (*eventStage, error
 			Attempts:  c.Events.Attempts,
 			RetryBase: c.Events.RetryBase,
 			RetryMax:  c.Events.RetryMax,
-		}),
+		}, c.Store.Kind),
 	}
 	for _, o := range hookOptions {
 		o.Names = n.hookNames
@@ -141,25 +141,6 @@ func (n *eventStage) createGroups(groups []durable.Group, lease time.Duration) {
 			_, _ = source.LeaseGroup(ctx, g.Name, n.holder, lease) // Serve asks again, and logs errors
 		}
 	}
-}
-
-// groupsGrace is the time limit for events that are being handled when the node stops. Unfinished
-// events are handled again after the next start, or by another node. So a webhook receiver that
-// hangs does not delay the stop.
-const groupsGrace = time.Second
-
-// stopGroups stops the durable groups and the watches, so that other nodes can take them over. Later
-// calls do nothing.
-func (n *eventStage) stopGroups(ctx context.Context) (err error) {
-	n.groupsStop.Do(func() {
-		ctx, cancel := context.WithTimeout(ctx, groupsGrace)
-		defer cancel()
-		err = n.runner.Close(ctx)
-		if n.watches != nil {
-			n.watches.close()
-		}
-	})
-	return err
 }
 
 func (n *eventStage) close(ctx context.Context) error {

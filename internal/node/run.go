@@ -160,8 +160,8 @@ func (s *Server) shutDown(control *http.Server, running *tasks) {
 		}
 	})
 	running.Go(func() {
-		if err := s.stopGroups(grace); err != nil {
-			s.log.Warn().Err(err).Msg("some events were not handled in time, and will be repeated")
+		if err := s.runner.handOver(grace); err != nil {
+			s.logUnhandledEvents(err)
 		}
 	})
 	s.drainer.CloseListeners()
@@ -172,6 +172,11 @@ func (s *Server) shutDown(control *http.Server, running *tasks) {
 	s.shutDownClients(limit, running)
 	running.Wait() // also for the planned end of LMTP
 
+	// No other node can send the events of the last clients.
+	err := s.finishGroups(limit)
+	if err != nil && limit.Err() == nil { // after the limit, even idle groups return an error
+		s.logUnhandledEvents(err)
+	}
 	s.logUnsentEvents(context.Background())
 
 	// Only now, so that health checks report the shutdown until the last client has gone.
@@ -180,6 +185,10 @@ func (s *Server) shutDown(control *http.Server, running *tasks) {
 	if err := s.monitor.close(last); err != nil {
 		s.log.Warn().Err(err).Msg("the admin listener did not stop in time")
 	}
+}
+
+func (s *Server) logUnhandledEvents(err error) {
+	s.log.Warn().Err(err).Msg("some events were not handled in time, and will be repeated")
 }
 
 // shutDownClients waits for the planned end of the IMAP clients, and for the events of their writes. The

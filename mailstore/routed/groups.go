@@ -40,6 +40,13 @@ func (g recorded) ReadFeed(ctx context.Context, after mailstore.Cursor, limit in
 	return g.Groups.ReadFeed(ctx, after, limit)
 }
 
+// GroupList implements mailstore.Groups. It records the waiting events too, so that a stopping node
+// finds them in the backlogs.
+func (g recorded) GroupList(ctx context.Context) ([]mailstore.Group, error) {
+	_ = g.r.record(ctx) // the method run logs the error and tries again
+	return g.Groups.GroupList(ctx)
+}
+
 // SetRecorder sets the Recorder that receives the events of the backend store. It must be called
 // before any other method. Close also closes the Recorder.
 func (s *Store) SetRecorder(r *Recorder) { s.recorder = r }

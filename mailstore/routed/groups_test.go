@@ -126,3 +126,22 @@ func TestRecorder(t *testing.T) {
 		}
 	})
 }
+
+// A stopping node reads the backlogs just after its last events.
+func TestGroupListRecordsWaitingEvents(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		local := memory.New(memory.Options{}).Open(memory.Node{})
+		kept := &eventStore{Groups: local}
+		r := routed.NewRecorder(kept, nil, zerolog.Nop())
+		defer r.Close()
+		s := routed.New(local, &far{Store: routed.None{}})
+		s.SetRecorder(r)
+		synctest.Wait()
+
+		r.Record([]mailbox.Event{{Name: "last"}})
+		_, err := s.GroupSources()[1].GroupList(t.Context())
+		if err != nil || len(kept.names) != 1 {
+			t.Errorf("got the recorded events %q and %v, want one", kept.names, err)
+		}
+	})
+}

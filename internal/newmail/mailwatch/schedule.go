@@ -92,6 +92,18 @@ func (w *Watcher) Retry() {
 	}
 }
 
+// IsPolling reports whether the poll of any account is running or waits for its turn.
+func (w *Watcher) IsPolling() bool {
+	w.mu.Lock()
+	defer w.mu.Unlock()
+	for _, a := range w.accounts {
+		if a.busy {
+			return true
+		}
+	}
+	return false
+}
+
 // start makes a goroutine poll an account, now or after its present poll. mu is held.
 func (w *Watcher) start(a *account, s scope, why cause) {
 	a.pending = a.pending.union(s)
