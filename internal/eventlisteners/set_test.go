@@ -168,6 +168,17 @@ func TestOverflow(t *testing.T) {
 	})
 }
 
+func TestListenerThatKeepsUpLosesNothing(t *testing.T) {
+	inEachMode(t, func(p *testProgram, _ bool) {
+		p.resume()
+		for range queueLimit {
+			p.bus.Publish(slices.Concat(event("a"), event("b"), event("c")))
+			p.wantCalls("a", "b", "c")
+		}
+		p.wantHazard("")
+	})
+}
+
 func TestHangsAndFailures(t *testing.T) {
 	inEachMode(t, func(p *testProgram, _ bool) {
 		p.publish("a")

@@ -208,3 +208,19 @@ func TestReloadOfRelay(t *testing.T) {
 		}
 	}
 }
+
+// TestDefaultTimeouts: a client's command may take much longer than the node's own commands.
+func TestDefaultTimeouts(t *testing.T) {
+	c, err := config.Parse("", []byte(`upstream = [{ name = "mail", address = "127.0.0.1", users = ["*"] }]`))
+	if err != nil {
+		t.Fatal(err)
+	}
+	u := &c.Upstreams[0]
+	got := timeouts(u)
+	if want := 10 * time.Minute; got.Command != want {
+		t.Errorf("a client's command gets %v, want %v", got.Command, want)
+	}
+	if want := u.BackgroundTimeout; got.Response != want {
+		t.Errorf("the node's own command gets %v, want %v", got.Response, want)
+	}
+}
