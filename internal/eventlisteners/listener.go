@@ -19,7 +19,8 @@ type listener struct {
 	program *eventbus.Listener
 	skip    func(mailbox.Event) bool
 	isSync  bool
-	limit   int // of queue.size
+	isLocal bool // it gets no events of other nodes
+	limit   int  // of queue.size
 
 	// Set.mu guards these fields.
 	registration *eventbus.Registration

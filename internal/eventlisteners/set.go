@@ -82,6 +82,7 @@ func (s *Set) Listen(program *eventbus.Listener, f Filter) *eventbus.Registratio
 		program: program,
 		skip:    f.Skip,
 		isSync:  delivery == eventbus.Sync || delivery == eventbus.Inline,
+		isLocal: f.Scope == eventbus.Local,
 		limit:   s.o.QueueLimit,
 	}
 	if l.isSync {
@@ -100,6 +101,19 @@ func (s *Set) Listen(program *eventbus.Listener, f Filter) *eventbus.Registratio
 	l.registration = s.o.Bus.Listen(onBus, f.Key)
 	s.listeners = append(s.listeners, l)
 	return l.registration
+}
+
+// ReportLoss tells the listeners of the set that events of other nodes may be missing. The other
+// listeners on the bus are not told.
+func (s *Set) ReportLoss() {
+	s.mu.Lock()
+	listeners := slices.Clone(s.listeners)
+	s.mu.Unlock()
+	for _, l := range listeners {
+		if !l.isLocal {
+			l.acceptLoss(someLost)
+		}
+	}
 }
 
 // PublishWrite publishes the events of a write to this node's store, and waits for their synchronous

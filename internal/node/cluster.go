@@ -103,7 +103,8 @@ func (n *clusterStage) joinCluster(ctx context.Context, c *config.Config) error 
 		return err
 	}
 	n.loginMemory.SetKeys(keyFingerprints(keys))
-	member, err := newMember(c, n.bus, feed{n}, n.answer, n.ownListeners, n.log)
+	receiver := clusterReceiver{Receiver: n.bus, program: n.eventListeners}
+	member, err := newMember(c, receiver, feed{n}, n.answer, n.ownListeners, n.log)
 	if err != nil {
 		return err
 	}

@@ -18,6 +18,18 @@ func (n *clusterStage) hasListeners() bool {
 	return n.ownListeners || n.member != nil && n.member.HasListeners()
 }
 
+// A clusterReceiver passes the events of other nodes to the bus, but reports losses only to a program's
+// listeners. Starling's own listeners catch up from the feed or the backend, and a report would make
+// them reload all mailboxes at once.
+type clusterReceiver struct {
+	eventbus.Receiver
+	program *eventlisteners.Set
+}
+
+// Lost implements eventbus.Receiver. A member with a feed calls it only for
+// cluster.Options.ReportLosses, and without keys.
+func (r clusterReceiver) Lost(...eventbus.Key) { r.program.ReportLoss() }
+
 // Listen implements server.Node.Listen.
 func (s *Server) Listen(ctx context.Context, l *eventbus.Listener, user, box string) (*eventbus.Registration, error) {
 	needsUser := l.Scope == eventbus.Account || l.Scope == eventbus.Mailbox

@@ -194,6 +194,53 @@ func TestListenerBesidePlainNode(t *testing.T) {
 	}
 }
 
+// TestRestartIsReportedOnlyToProgram: Starling's own listeners would reload all mailboxes at once.
+func TestRestartIsReportedOnlyToProgram(t *testing.T) {
+	t.Parallel()
+	key := cluster.NewKey()
+	run := func(name string, o Options, join ...string) *testSite {
+		const keys = `store.kind = "none"
+			upstream = [{ name = "mail", address = "127.0.0.1:1", users = ["*"] }]
+			cluster = { enabled = true, gossip = "127.0.0.1:0", stream = "127.0.0.1:0", keys_file = "keys", name = %q, join = %q }`
+		s := newTestSite(t)
+		s.write("keys", key.String())
+		return s.start(s.configure(fmt.Sprintf(keys, name, join)), o)
+	}
+	program := run("program", Options{Listeners: true})
+	listen := func(scope eventbus.Scope) *atomic.Bool {
+		told := new(atomic.Bool)
+		l := &eventbus.Listener{
+			Scope:  scope,
+			Handle: func([]mailbox.Event) error { return nil },
+			Lost:   func() { told.Store(true) },
+		}
+		_, err := program.Listen(t.Context(), l, "", "")
+		program.must(err)
+		return told
+	}
+	toldLocal := listen(eventbus.Local)
+	toldCluster := listen(eventbus.Cluster)
+	var toldOwn atomic.Bool
+	program.subscribe("own", eventbus.Sync, func([]mailbox.Event) {}, func() { toldOwn.Store(true) })
+
+	seed := program.member.GossipAddress().String()
+	other := run("other", Options{}, seed)
+	testwait.Until(t, "the other node has a stream", func() bool {
+		peers := program.member.Stats().Peers
+		return len(peers) == 1 && peers[0].Receiving
+	})
+	other.stop()
+	run("other", Options{}, seed)
+	testwait.Until(t, "the program is told of the loss", toldCluster.Load)
+	program.stop() // waits for all listeners
+	if toldLocal.Load() {
+		t.Error("a listener for local events was told of the loss")
+	}
+	if toldOwn.Load() {
+		t.Error("a listener of Starling was told of the loss")
+	}
+}
+
 // TestShutdownWaitsForEvents: the event of a MOVE needs a resync, which takes longer here than Close would wait.
 func TestShutdownWaitsForEvents(t *testing.T) {
 	testhost.SkipUnlessThorough(t) // each round trip takes three seconds
