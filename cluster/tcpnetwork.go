@@ -138,10 +138,32 @@ func gossipNode(m Member) *memberlist.Node {
 
 // Update implements Network.
 func (t *tcpNetwork) Update(timeout time.Duration) error {
+	return repeatUpdate(t.ctx, timeout, t.updateOnce)
+}
+
+func (t *tcpNetwork) updateOnce(timeout time.Duration) error {
 	list := t.list.Load()
 	stop := t.hurry(list)
 	defer stop()
 	return list.UpdateNode(timeout)
+}
+
+// firstUpdateWait is enough for the four rounds of gossip that spread an update.
+const firstUpdateWait = 5 * maxGossipInterval
+
+// repeatUpdate calls update with growing timeouts until it succeeds, the limit is used up, or ctx ends.
+//
+// One long wait would not do: memberlist's UpdateNode misses the end of a broadcast that is finished
+// before it begins to wait. It also waits in vain if the last other member leaves, or if a refutation
+// overtakes the update, which is then dropped.
+func repeatUpdate(ctx context.Context, limit time.Duration, update func(timeout time.Duration) error) error {
+	for wait := firstUpdateWait; ; wait *= 2 {
+		err := update(min(wait, limit))
+		limit -= wait
+		if err == nil || limit <= 0 || ctx.Err() != nil {
+			return err
+		}
+	}
 }
 
 // Leave implements Network.
