@@ -9,9 +9,11 @@
 // the feed makes them certain. Gossip carries events too, to reach nodes without a working stream,
 // and memberlist's reliable messages then carry the requests.
 //
-// A proxy has no feed for the mail on its backends. After a gap, the node reports the loss to its bus,
-// and the listeners compare their mailboxes with the backend. They also watch the backend themselves,
-// so a lost event only delays a notification.
+// The feed lacks the mail on a proxy's backends. Each node watches the backends itself, so a lost event
+// only delays a notification. Only a program's listeners are told of the gap (Options.ReportLosses).
+//
+// Read send.go and receive.go first for the path of an event, then gossip.go for the use of memberlist.
+// node.go starts and stops a member.
 //
 // The promises, each with the test that shows it:
 //

@@ -2,8 +2,13 @@
 //
 // The bus is fast but does not remember events. If a listener is too slow, the bus drops its events
 // and notifies the listener. The listener then reloads its state from the store. Package durable
-// has listeners that miss no event. The promises of the bus, each with the subtest of eventbustest
-// that shows it:
+// has listeners that miss no event. The listeners of a program that embeds a node have their own
+// queues, in internal/eventlisteners.
+//
+// Read bus.go first for publishing, then listener.go for scopes and registrations, and transport.go for
+// the contract with the cluster.
+//
+// The promises of the bus, each with the subtest of eventbustest that shows it:
 //
 //   - A listener receives events of its own keys only, each once ("OwnKeyOnly", "SeveralKeysOnce",
 //     "EveryListener").

@@ -1,4 +1,11 @@
 // Imapd is the server of Starling, with subcommands for administration.
+//
+// This package has only the command line: flags, prompts and output, in files named after their
+// subcommands. The running server is in internal/node, and the operations of administrators are in
+// package admin.
+//
+// Read main.go first, then serve.go, which loads the configuration and runs a node. Continue with
+// internal/node/start.go.
 package main
 
 import (
