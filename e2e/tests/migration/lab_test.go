@@ -43,6 +43,20 @@ func userNames(n int) []string {
 // startLab starts a lab. Both [[upstream]] tables get the keys in more.
 func startLab(t *testing.T, size int, users []string, more map[string]any) *lab {
 	t.Helper()
+	// The tests' clients never rest, so each pause lasts for most of the grace period.
+	return startLabWith(t, size, users, more, map[string]any{"grace_period": "5s"})
+}
+
+// startDefaultLab is startLab with the default grace period: for tests that measure pauses, and for old
+// releases, which refuse the key.
+func startDefaultLab(t *testing.T, size int, users []string, more map[string]any) *lab {
+	t.Helper()
+	return startLabWith(t, size, users, more, map[string]any{})
+}
+
+// startLabWith is startLab with these keys in [server].
+func startLabWith(t *testing.T, size int, users []string, more, server map[string]any) *lab {
+	t.Helper()
 	l := &lab{dovecots: map[string]*dovecot.Server{}, dir: t.TempDir()}
 	upstreams := map[string]any{}
 	for name, pattern := range map[string]string{"old": "*@example.org", "new": "*@new.example.org"} {
@@ -58,6 +72,7 @@ func startLab(t *testing.T, size int, users []string, more map[string]any) *lab 
 	}
 	settings := e2e.OnPostgres(t)
 	settings["upstream"] = upstreams
+	settings["server"] = server
 	settings["imap"] = map[string]any{"max_per_address": 1000}
 	settings["auth"] = map[string]any{"admin_login": true, "password_hash": "scram-sha-256"}
 	l.plan = e2e.Plan{Repair: "2s", Spots: e2e.LoopbackSpots(t, size), Settings: settings}

@@ -28,7 +28,7 @@ func TestMigrateLarge(t *testing.T) {
 	}
 	for _, target := range []string{"local", "new"} {
 		t.Run(target, func(t *testing.T) {
-			l := startLab(t, 1, userNames(1), nil)
+			l := startDefaultLab(t, 1, userNames(1), nil)
 			e2e.Must(t, l.dovecots["old"].SetMail("ada", maildir))
 			u := &user{name: e2e.User, nodes: l.nodes, mails: map[string]bool{}, flagged: map[int]bool{}, subjects: map[int]string{}}
 			stop := work(t, 200*time.Millisecond, u)

@@ -19,7 +19,7 @@ func TestUpgradeAndRollback(t *testing.T) {
 	t.Parallel()
 	released := e2e.BuildRelease(t, firstWithMigrations)
 	names := userNames(2)
-	l := startLab(t, 2, names, nil)
+	l := startDefaultLab(t, 2, names, nil)
 	early, late := newUser(t, l.nodes, names[0], 5), newUser(t, l.nodes, names[1], 5)
 	restart := func(n *node.Node, binary string) {
 		t.Helper()
