@@ -14,7 +14,10 @@ import (
 )
 
 // Releases are the commits that count as released, see CONTRIBUTING.md.
-var Releases = []string{"ff14820", "c11812ba", "1b9258a0", "ac222cb2", "25381ea7", "d2fe9bb7", "984677b3", "2f0c82ee", "3e41ecc7", "8db6cde9"}
+var Releases = []string{
+	"ff14820", "c11812ba", "1b9258a0", "ac222cb2", "25381ea7", "d2fe9bb7",
+	"984677b3", "2f0c82ee", "3e41ecc7", "8db6cde9", "90d563dc",
+}
 
 // LastWithOldElection is the last release whose nodes elect the watchers of a backend's mailboxes
 // among themselves (ADR 0090).
