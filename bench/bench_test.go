@@ -8,6 +8,7 @@ import (
 	"os"
 	"path/filepath"
 	"regexp"
+	"strings"
 	"testing"
 )
 
@@ -148,5 +149,21 @@ func TestMarkdown(t *testing.T) {
 	}
 	if m := r.medians()["t"]["Dovecot"]["rate"]; m != 1500 {
 		t.Errorf("median %v, want 1500", m)
+	}
+}
+
+func TestComparisonMarksLosses(t *testing.T) {
+	r := results{}
+	for table, figures := range map[string]map[string]float64{
+		"cost-plaintext": {"Starling": 5, "Starling, relay": 3.1, "nginx": 3, dovecotProxy: 8},
+		"cost":           {"Starling": 6, "Starling, relay": 4, "nginx": 9},
+	} {
+		for peer, value := range figures {
+			r.add(table, peer, "login_cpu_ms", value)
+		}
+	}
+	const want = "| **5.00** / 6.00 | 3.10 / 4.00 | 3.00 / 9.00 | 8.00 / not measured |"
+	if got := r.comparison(); !strings.Contains(got, want) {
+		t.Errorf("got\n%swant a row with %s", got, want)
 	}
 }

@@ -33,9 +33,9 @@ type section struct {
 func sections(imapd string, messages int) []section {
 	all := []section{
 		{"own-store", ownStore(imapd)},
-		{"cost", proxyCost(imapd)},
+		{"cost", withAndWithoutTLS(proxyCost(imapd))},
 		{"people", people(imapd, realisticUsers)},
-		{"distance", distance(imapd)},
+		{"distance", withAndWithoutTLS(distance(imapd))},
 		{"relay", relayMode(imapd, relayUsers)},
 		{"latency", notificationLatency(imapd)},
 		{"large", large(imapd, messages)},
@@ -55,6 +55,22 @@ func sections(imapd string, messages int) []section {
 		}
 	}
 	return all
+}
+
+// plaintextSuffix ends the name of a table that is measured without TLS to the backend.
+const plaintextSuffix = "-plaintext"
+
+// withAndWithoutTLS adds to each scene a copy without TLS to the backend, for a table of its own.
+func withAndWithoutTLS(scenes []scene) (both []scene) {
+	isDirect := func(p peer) bool { return p.name == direct.name }
+	for _, s := range scenes {
+		plaintext := s
+		plaintext.table += plaintextSuffix
+		plaintext.tls = false
+		plaintext.peers = slices.DeleteFunc(slices.Clone(s.peers), isDirect) // clients still use TLS
+		both = append(both, s, plaintext)
+	}
+	return both
 }
 
 // isDovecotVariant reports whether p is Dovecot in a special setup, such as "Dovecot, hibernating".
@@ -157,6 +173,9 @@ func (rec *record) blocks(all []section) map[string]string {
 	for _, table := range tablesOf(scenes) {
 		texts[table] = rec.Runs.markdown(table, scenes)
 	}
+	if texts["cost"] != "" {
+		texts["comparison"] = rec.Runs.comparison()
+	}
 	return texts
 }
 
@@ -164,7 +183,7 @@ func (rec *record) blocks(all []section) map[string]string {
 var shortLists = regexp.MustCompile(`\[[^\[\]]*\]`)
 
 // publish adds the results of one section to docs/performance.json below the folder root, and writes
-// the tables between their markers in the pages of docs. Other figures stay as they are.
+// the tables between their markers in docs and the README. Other figures stay as they are.
 func publish(root string, all []section, name string, about measured, r results) error {
 	rec, err := readRecord(root)
 	if err != nil {
@@ -197,11 +216,12 @@ func (rec *record) write(root string, all []section) error {
 	return nil
 }
 
-// findBlock returns the page of docs that has markers with this name, and its text: before, between
+// findBlock returns the page that has markers with this name, and its text: before, between
 // and after them.
 func findBlock(root, name string) (page, before, content, after string, err error) {
 	start, end := "<!-- figures: "+name+" -->\n", "<!-- end -->"
 	pages, err := filepath.Glob(filepath.Join(root, "docs", "*", "*.md"))
+	pages = append(pages, filepath.Join(root, "README.md"))
 	for _, page := range pages {
 		text, err := os.ReadFile(page)
 		if err != nil {

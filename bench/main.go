@@ -145,7 +145,7 @@ func run(ctx context.Context) (err error) {
 	scenes := scenesOf(chosen)
 	for _, table := range tablesOf(scenes) {
 		if text := all.markdown(table, scenes); text != "" {
-			fmt.Println("\n" + text)
+			fmt.Printf("\n%s:\n\n%s\n", table, text)
 		}
 	}
 	return errors.Join(err, ctx.Err())

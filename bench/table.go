@@ -154,6 +154,10 @@ func cell(v []float64) string {
 	return number(low) + " to " + number(high)
 }
 
+// margin is the factor by which a winner must be better: runs that follow each other are more alike than
+// the runs of two days.
+const margin = 1.1
+
 // ratio returns how many times better a is than b. It names no winner if another run could name the
 // other one. It is empty without values, and for values near zero, where a quotient means nothing.
 func ratio(a, b []float64, lower bool) string {
@@ -168,7 +172,6 @@ func ratio(a, b []float64, lower bool) string {
 	if min(lowA, lowB) < 0.001 {
 		return ""
 	}
-	const margin = 1.1 // runs that follow each other are more alike than the runs of two days
 	least, most := lowA/highB, highA/lowB
 	near, agreed := least < margin && most > 1/margin, steady(a) && steady(b)
 	switch {
