@@ -335,7 +335,7 @@ type GetCluster struct{}
 
 func (GetCluster) do(_ context.Context, s *Service) (Cluster, error) {
 	if s.Members == nil {
-		return Cluster{}, &mailbox.Error{Kind: mailbox.Cannot, Op: "ask for the cluster", Text: notInCluster}
+		return Cluster{}, &mailbox.Error{Kind: mailbox.Cannot, Text: notInCluster}
 	}
 	return s.Members(), nil
 }

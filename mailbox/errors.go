@@ -1,6 +1,9 @@
 package mailbox
 
-import "errors"
+import (
+	"errors"
+	"strings"
+)
 
 // A Kind classifies an Error. The imapserver and lmtp packages choose their responses by it.
 type Kind uint8
@@ -56,7 +59,7 @@ func (e *Error) Error() string {
 	if e.Err != nil {
 		s += ": " + e.Err.Error()
 	}
-	return s
+	return strings.TrimPrefix(s, ": ") // Op may be empty
 }
 
 // Unwrap returns the cause.

@@ -23,7 +23,7 @@ import (
 	"github.com/starling-mail/starling/mailstore/upstream"
 )
 
-const modeUsage = "`mode` of the proxy: track shares connections to the backend, relay passes bytes unchanged (default track)"
+const modeUsage = "`mode` of the proxy: track interprets commands and adds extensions, relay passes bytes unchanged (default track)"
 
 // addQuickstartUpstream adds the flags for f. They have the names of imapd setup.
 func addQuickstartUpstream(cmd *cobra.Command, f *setup.QuickstartUpstream) {
