@@ -47,6 +47,11 @@ func TestStoppingProxySendsWebhooks(t *testing.T) {
 				secret = "whsec_AAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAA"
 				kinds = ["messages.added"]`
 			s := runSite(t, keys+fmt.Sprintf(tables, backend.Addresses()[config.ProtocolIMAP], receiver.URL))
+			if len(s.config.Load().Watches) > 0 {
+				// The first poll takes mail from the second of the start for old.
+				s.hint(migrant)
+				testwait.Until(t, "the first poll", func() bool { return s.watches.Stats().Looks > 0 })
+			}
 			c := s.logInByIMAP(migrant, "correct horse")
 			c.succeed(t, "SELECT INBOX")
 			c.succeed(t, "APPEND INBOX {8+}\r\nA: b\r\n\r\n")
