@@ -50,7 +50,7 @@ func TestCourierKeepsUIDsAfterExamine(t *testing.T) {
 // TestCourierKeepsUIDsDuringStore: one client polls while another marks a large mailbox as read.
 func TestCourierKeepsUIDsDuringStore(t *testing.T) {
 	t.Parallel()
-	const messages = 3000
+	const messages = 12_000 // so that the STORE lasts until the node opens a second connection
 	backend, deliver := courierWithFiles(t)
 	for i := range messages {
 		deliver(fmt.Sprintf("cur/%d.M%dP1.mail.example.org:2,", 1700000000+i, i), "mail")
