@@ -19,6 +19,7 @@ import (
 	"github.com/starling-mail/starling/config"
 	"github.com/starling-mail/starling/internal/base/display"
 	"github.com/starling-mail/starling/internal/proxy"
+	"github.com/starling-mail/starling/internal/proxy/courier"
 	"github.com/starling-mail/starling/mailstore/upstream"
 	"github.com/starling-mail/starling/mailstore/upstream/conn"
 )
@@ -77,7 +78,7 @@ func (k *check) run(ctx context.Context) error {
 		const text = "%s: %s is this node itself, or leads back to the nodes: set address in the [[upstream]] to the backend"
 		return &Failure{Text: fmt.Sprintf(text, u.Name, u.HostPort())}
 	}
-	if strings.Contains(c.Greeting(), "Courier") && !k.relays() {
+	if courier.IsGreeting(c.Greeting()) && !k.relays() {
 		k.say("note", `relay mode (mode = "relay") is recommended for Courier: in tracking mode, a poll by another node `+
 			"during a STORE can make Courier give messages new UIDs (docs/reference/quirks.md)")
 	}
