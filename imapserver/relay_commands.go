@@ -8,13 +8,14 @@ import (
 	"github.com/emersion/go-imap/v2"
 
 	"github.com/starling-mail/starling/imapserver/park"
+	"github.com/starling-mail/starling/internal/base/ending"
 )
 
 const (
 	// clientCheckInterval is how often a client's socket is checked for a failure while it is not read.
 	clientCheckInterval = time.Second
 	// refreshWithin is how long the backend may take for its first answer to a refresh.
-	refreshWithin = 30 * time.Second
+	refreshWithin = ending.MaxStoragePause
 )
 
 // errClientLost ends a session whose client's socket has failed while it was not read.

@@ -293,9 +293,18 @@ func (n *Node) routeDelivery(ctx context.Context, name string) (*lmtp.Route, err
 		return nil, err
 	}
 	n.deliveries.observe(r)
+	var isAccepted atomic.Bool
+	accept := r.Accepted
+	r.Accepted = func() {
+		isAccepted.Store(true)
+		accept()
+	}
 	release := r.Done
 	r.Done = func() {
 		release()
+		if !isAccepted.Load() { // a hint would only add commands to a server that may be slow
+			return
+		}
 		n.hint(name)
 		if r.User != "" && r.User != name { // a lookup has resolved an alias
 			n.hint(r.User)

@@ -38,10 +38,13 @@ func TestHealthySite(t *testing.T) {
 			}
 
 			t.Log("a slow mailbox")
-			s.pauseStorage(45*time.Second, s.users[:1])
+			s.unlockAfter(45*time.Second, s.lockMaildirs(s.users[:1]))
+			stopMail() // so that no mail waits through both delays
+			stopMail = s.startMail()
+			defer stopMail()
 
 			t.Log("a storage pause")
-			s.pauseStorage(time.Minute, s.users)
+			s.pauseStorage(time.Minute)
 
 			stopMail()
 			for i := range s.nodes {

@@ -30,6 +30,7 @@ type site struct {
 	t       *testing.T
 	users   []string
 	storage string
+	servers []*dovecot.Server
 	logs    []string
 	nodes   []*node.Node
 	health  []string // the address of /readyz of each node
@@ -38,6 +39,7 @@ type site struct {
 	// restarts grows at the beginning and the end of a node's restart, so it is odd meanwhile.
 	restarts [siteNodes]atomic.Int32
 	mails    atomic.Int32
+	senders  sync.WaitGroup
 
 	mu   sync.Mutex
 	sent []delivery
@@ -102,6 +104,7 @@ func (s *site) startServers() (addresses []string, lmtpPort string) {
 			Extra:    fmt.Sprintf(siteDovecot, host, lmtpPort),
 		}, s.users...)
 		addresses = append(addresses, server.IMAP)
+		s.servers = append(s.servers, server)
 		s.logs = append(s.logs, log)
 	}
 	return addresses, lmtpPort
@@ -152,16 +155,15 @@ func (s *site) restart(i int) {
 // startMail sends a mail a second. stop waits for the last reply.
 func (s *site) startMail() (stop func()) {
 	ctx, cancel := context.WithCancel(s.t.Context())
-	var senders sync.WaitGroup
-	senders.Go(func() {
+	s.senders.Go(func() {
 		for i := 0; ctx.Err() == nil; i++ {
-			senders.Go(func() { s.send(s.users[i%len(s.users)]) })
+			s.senders.Go(func() { s.send(s.users[i%len(s.users)]) })
 			testwait.Pace(ctx, time.Second)
 		}
 	})
 	return func() {
 		cancel()
-		senders.Wait()
+		s.senders.Wait()
 	}
 }
 
@@ -194,15 +196,27 @@ func (s *site) maildir(user string) string {
 	return filepath.Join(s.storage, name, "Maildir")
 }
 
-// pauseStorage stops all changes to some users' INBOXes, while a mail for everybody arrives.
-func (s *site) pauseStorage(duration time.Duration, users []string) {
-	var locks []string
+// pauseStorage makes all deliveries and sessions hang.
+func (s *site) pauseStorage(duration time.Duration) {
+	locks := s.lockMaildirs(s.users) // first, because a paused session would keep its lock
+	for _, server := range s.servers {
+		resume := server.PauseSessions()
+		defer resume()
+	}
+	s.unlockAfter(duration, locks)
+}
+
+func (s *site) lockMaildirs(users []string) (locks []string) {
 	for _, user := range users {
 		locks = append(locks, s.lockMaildir(user))
 	}
-	var newsletter sync.WaitGroup
+	return locks
+}
+
+// unlockAfter removes the locks after a time, in which a mail for everybody arrives.
+func (s *site) unlockAfter(duration time.Duration, locks []string) {
 	began := time.Now()
-	newsletter.Go(func() {
+	s.senders.Go(func() {
 		s.send(s.users...)
 		if took := time.Since(began); took < duration {
 			s.t.Errorf("a delivery took only %v in a pause of %v", took, duration)
@@ -214,7 +228,6 @@ func (s *site) pauseStorage(duration time.Duration, users []string) {
 			s.t.Error(err)
 		}
 	}
-	newsletter.Wait()
 }
 
 // lockMaildir takes Dovecot's own lock, and returns its file.
