@@ -79,8 +79,8 @@ func (k *check) run(ctx context.Context) error {
 		return &Failure{Text: fmt.Sprintf(text, u.Name, u.HostPort())}
 	}
 	if courier.IsGreeting(c.Greeting()) && !k.relays() {
-		k.say("note", `relay mode (mode = "relay") is recommended for Courier: in tracking mode, a poll by another node `+
-			"during a STORE can make Courier give messages new UIDs (docs/reference/quirks.md)")
+		k.say("note", `relay mode (mode = "relay") is recommended for Courier: in tracking mode, a poll during a STORE `+
+			"through another node or a direct connection can make Courier give messages new UIDs (docs/reference/quirks.md)")
 	}
 	if lost := LostMechanisms(u, c.Caps()); lost != "" {
 		k.warn("%s", lost)

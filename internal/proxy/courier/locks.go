@@ -26,8 +26,10 @@ type Holder struct {
 	granted   chan struct{} // closed when the wait ends; nil unless the Holder waits
 }
 
-// NewHolder returns a Holder for a connection to an account.
-func (l *Locks) NewHolder(account string) *Holder { return &Holder{locks: l, account: account} }
+// NewHolder returns a Holder for a connection to an account. Many user databases ignore the name's case.
+func (l *Locks) NewHolder(account string) *Holder {
+	return &Holder{locks: l, account: strings.ToLower(account)}
+}
 
 // Lock waits until h has the locks of all mailboxes. h must have none before, and has none after an error.
 func (h *Holder) Lock(ctx context.Context, mailboxes []string) error {

@@ -20,11 +20,12 @@ func TestConflicts(t *testing.T) {
 		mailboxes []string
 		waits     bool
 	}{
-		"same mailbox":     {"ada", []string{"INBOX.Work"}, true},
-		"another spelling": {"ada", []string{"inbox.Work"}, true},
-		"one of several":   {"ada", []string{"INBOX", "INBOX.Work"}, true},
-		"another mailbox":  {"ada", []string{"INBOX"}, false},
-		"another account":  {"bob", []string{"INBOX.Work"}, false},
+		"same mailbox":           {"ada", []string{"INBOX.Work"}, true},
+		"another spelling":       {"ada", []string{"inbox.Work"}, true},
+		"a capital in the login": {"Ada", []string{"INBOX.Work"}, true},
+		"one of several":         {"ada", []string{"INBOX", "INBOX.Work"}, true},
+		"another mailbox":        {"ada", []string{"INBOX"}, false},
+		"another account":        {"bob", []string{"INBOX.Work"}, false},
 	} {
 		synctest.Test(t, func(t *testing.T) {
 			var l Locks
