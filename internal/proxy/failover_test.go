@@ -196,6 +196,11 @@ func TestLikelyLMTPAddress(t *testing.T) {
 
 // TestMailBehindHangingDelivery: it is held back while its user fails over, and then gets the other server.
 func TestMailBehindHangingDelivery(t *testing.T) {
+	t.Run("a late reply", func(t *testing.T) { testMailInFailover(t, health.IMAP, health.Late) })
+	t.Run("an error of POP3", func(t *testing.T) { testMailInFailover(t, health.POP3, health.Failed) })
+}
+
+func testMailInFailover(t *testing.T, service health.Service, outcome health.Outcome) {
 	synctest.Test(t, func(t *testing.T) {
 		const ada = "ada@example.org"
 		p := start(t, "servers = ['127.0.0.2:1', '127.0.0.3:1']\ntls = 'none'\nlmtp = ':1'", nil)
@@ -203,11 +208,12 @@ func TestMailBehindHangingDelivery(t *testing.T) {
 		hanging, err := p.DeliveryRoute(t.Context(), ada)
 		must(t, err)
 		hanging.Began()
-		hanging.Waiting(false)
+		server := p.Health().Server("mail", hanging.Address)
 		for range 2 {
-			p.Health().Server("mail", hanging.Address).HandshakeFailed(health.IMAP, health.Result{Outcome: health.Failed})
+			server.HandshakeFailed(service, health.Result{Outcome: health.Failed})
 		}
-		time.Sleep(health.LateAfter + time.Second)
+		server.Performed(service, health.Operation(service), ada, outcome)
+		time.Sleep(time.Second)
 
 		_, err = p.DeliveryRoute(t.Context(), ada)
 		if !errors.Is(err, lmtpreply.ErrDeferred) || !errors.Is(err, lmtpreply.ErrSlowServer) || !isUnavailable(err) {

@@ -61,7 +61,7 @@ func (p *Proxy) deliveryRoute(ctx context.Context, u *config.Upstream, name stri
 	if len(u.Servers) == 0 {
 		return p.Route(ctx, login)
 	}
-	reason := p.director.LeavesAfterHang(u.Name, p.likelyPoolKey(u, name))
+	reason := p.director.CheckFailover(u.Name, p.likelyPoolKey(u, name))
 	if reason == nil {
 		return p.Route(ctx, login)
 	}

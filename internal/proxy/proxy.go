@@ -45,7 +45,7 @@ type Director interface {
 	Check(ctx context.Context, h *director.Hold, service health.Service)
 	Usable(pool, address string) bool
 	LikelyServer(pool, account string) (address string)
-	LeavesAfterHang(pool, account string) error
+	CheckFailover(pool, account string) error
 	AdmitRecipient(*director.Hold) error
 	AdmitMessage(*director.Hold) error
 	MovedTo(account string) (upstream string)

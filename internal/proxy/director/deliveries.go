@@ -15,14 +15,14 @@ var (
 	errInboxesReplaced = errors.New("the user's server has replaced INBOXes, so the user moves to another one")
 )
 
-// LeavesAfterHang returns the reason to hold back the mail of an account that, itself or with its domain, is
-// failing over because of a late request. Hold may then wait for minutes. For other accounts it returns nil.
-func (d *Director) LeavesAfterHang(pool, name string) error {
+// CheckFailover returns the reason to hold back the mail of an account that is failing over, itself or with its
+// domain. Hold may then wait for minutes. For other accounts it returns nil.
+func (d *Director) CheckFailover(pool, name string) error {
 	d.mu.Lock()
 	defer d.mu.Unlock()
 	u := d.groupOf(pool, name)
 	s := d.excludedServer(u)
-	if s == nil || !d.exclusions.Get(u.key).cause.Late {
+	if s == nil {
 		return nil
 	}
 	return s.holdBackReason()
