@@ -143,7 +143,7 @@ type LMTP struct {
 	// How much disk space in `server.data_dir` all incoming messages may use together. Further
 	// large messages are deferred. A single message may exceed this, up to `max_message`.
 	SpoolSize Size `toml:"spool_size" default:"2GiB" min:"1MiB" max:"16TiB"`
-	// How long Starling waits for an MTA that has gone silent.
+	// How long Starling waits for an MTA that has gone silent, and for each LMTP reply of a backend.
 	Timeout time.Duration `toml:"timeout" default:"5m" min:"1s" max:"1h"`
 	// The addresses that may connect over TCP. List only your MTAs, because an LMTP client can
 	// deliver to any mailbox.
