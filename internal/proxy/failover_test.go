@@ -203,7 +203,8 @@ func TestMailBehindHangingDelivery(t *testing.T) {
 func testMailInFailover(t *testing.T, service health.Service, outcome health.Outcome) {
 	synctest.Test(t, func(t *testing.T) {
 		const ada = "ada@example.org"
-		p := start(t, "servers = ['127.0.0.2:1', '127.0.0.3:1']\ntls = 'none'\nlmtp = ':1'", nil)
+		users := passwdFile(t, "ada: | nopassword\nalias: | nopassword destuser="+ada+"\n")
+		p := start(t, "servers = ['127.0.0.2:1', '127.0.0.3:1']\ntls = 'none'\nlmtp = ':1'", users)
 		p.usePool(director.Pool{Name: "mail", Servers: p.o.Config().Upstreams[0].Servers})
 		hanging, err := p.DeliveryRoute(t.Context(), ada)
 		must(t, err)
@@ -215,9 +216,11 @@ func testMailInFailover(t *testing.T, service health.Service, outcome health.Out
 		server.Performed(service, health.Operation(service), ada, outcome)
 		time.Sleep(time.Second)
 
-		_, err = p.DeliveryRoute(t.Context(), ada)
-		if !errors.Is(err, lmtpreply.ErrDeferred) || !errors.Is(err, lmtpreply.ErrSlowServer) || !isUnavailable(err) {
-			t.Errorf("during the failover: got %v", err)
+		for _, name := range []string{ada, "alias@example.org"} {
+			_, err = p.DeliveryRoute(t.Context(), name)
+			if !errors.Is(err, lmtpreply.ErrDeferred) || !errors.Is(err, lmtpreply.ErrSlowServer) || !isUnavailable(err) {
+				t.Errorf("%s during the failover: got %v", name, err)
+			}
 		}
 		hanging.Done()
 		next, err := p.DeliveryRoute(t.Context(), ada)

@@ -4,11 +4,9 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"time"
 
 	"github.com/starling-mail/starling/auth"
 	"github.com/starling-mail/starling/config"
-	"github.com/starling-mail/starling/internal/diagnosis/lmtpreply"
 	"github.com/starling-mail/starling/lmtp"
 	"github.com/starling-mail/starling/mailbox"
 )
@@ -20,7 +18,7 @@ func (p *Proxy) DeliveryRoute(ctx context.Context, name string) (*lmtp.Route, er
 	if backend == nil || backend.LMTP == "" || p.store == nil {
 		return nil, nil
 	}
-	r, err := p.deliveryRoute(ctx, backend, name)
+	r, err := p.Route(ctx, withoutClient(name, protocolLMTP))
 	if err != nil {
 		return nil, noRecipient(err)
 	}
@@ -49,25 +47,6 @@ func (p *Proxy) DeliveryRoute(ctx context.Context, name string) (*lmtp.Route, er
 		return nil, unavailable(err)
 	}
 	return route, nil
-}
-
-// maxFailoverWait is enough for the failover of a user without running work.
-const maxFailoverWait = 2 * time.Second
-
-// deliveryRoute is Route for a delivery. Mail behind a hanging one occupies the MTA's connections too, so it
-// waits no longer than the server's other mail.
-func (p *Proxy) deliveryRoute(ctx context.Context, u *config.Upstream, name string) (*Route, error) {
-	login := withoutClient(name, protocolLMTP)
-	if len(u.Servers) == 0 {
-		return p.Route(ctx, login)
-	}
-	reason := p.director.CheckFailover(u.Name, p.likelyPoolKey(u, name))
-	if reason == nil {
-		return p.Route(ctx, login)
-	}
-	ctx, cancel := context.WithTimeoutCause(ctx, maxFailoverWait, fmt.Errorf("%w: %w", lmtpreply.ErrDeferred, reason))
-	defer cancel()
-	return p.Route(ctx, login)
 }
 
 // likelyPoolKey predicts Account.PoolKey for a recipient without a lookup.

@@ -3,10 +3,13 @@ package proxy
 import (
 	"context"
 	"errors"
+	"fmt"
 	"net/netip"
+	"time"
 
 	"github.com/starling-mail/starling/auth"
 	"github.com/starling-mail/starling/auth/source"
+	"github.com/starling-mail/starling/internal/diagnosis/lmtpreply"
 	"github.com/starling-mail/starling/internal/proxy/director"
 	"github.com/starling-mail/starling/internal/proxy/loginroute"
 	"github.com/starling-mail/starling/mailbox"
@@ -74,7 +77,7 @@ func (p *Proxy) Route(ctx context.Context, l Login) (*Route, error) {
 		if p.director == nil {
 			return r, nil
 		}
-		ctx, cancel := context.WithTimeoutCause(ctx, r.Upstream.LoginTimeout, errors.New("no answer in time"))
+		ctx, cancel := p.withHoldTimeout(ctx, r, l.Protocol)
 		defer cancel()
 		r.hold, err = p.director.Hold(ctx, r.Upstream.Name, r.PoolKey)
 		if err != nil {
@@ -89,6 +92,21 @@ func (p *Proxy) Route(ctx context.Context, l Login) (*Route, error) {
 		return nil, unavailable(err)
 	}
 	return r, nil
+}
+
+// maxFailoverWait is enough for the failover of a user without running work.
+const maxFailoverWait = 2 * time.Second
+
+// withHoldTimeout limits the wait for a pool's server. During a failover, package lmtp repeats short attempts,
+// so that the mail waits as long as the old server's other mail.
+func (p *Proxy) withHoldTimeout(ctx context.Context, r *Route, protocol string) (context.Context, context.CancelFunc) {
+	if protocol == protocolLMTP {
+		reason := p.director.CheckFailover(r.Upstream.Name, r.PoolKey)
+		if reason != nil {
+			return context.WithTimeoutCause(ctx, maxFailoverWait, fmt.Errorf("%w: %w", lmtpreply.ErrDeferred, reason))
+		}
+	}
+	return context.WithTimeoutCause(ctx, r.Upstream.LoginTimeout, errors.New("no answer in time"))
 }
 
 // Release lets the user move to another server of the pool. It is called after the last
