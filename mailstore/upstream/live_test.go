@@ -373,7 +373,11 @@ func TestSeenAtOnce(t *testing.T) {
 				t.Error(err)
 			}
 			set := imap.UIDSet{{Start: uid, Stop: uid}}
-			if _, err := node.store.UpdateFlags(t.Context(), b.ID, set, mailstore.FlagUpdate{Op: imap.StoreFlagsDel, Flags: mailbox.NewFlags(imap.FlagSeen)}); err != nil {
+			stored, err := node.store.UpdateFlags(t.Context(), b.ID, set, mailstore.FlagUpdate{Op: imap.StoreFlagsDel, Flags: mailbox.NewFlags(imap.FlagSeen)})
+			if err == nil && stored.Change != nil && stored.Change.Truncated { // on a busy machine, the server seems distant
+				err = inbox.view.ReachChange(t.Context(), stored.Change)
+			}
+			if err != nil {
 				t.Error(err)
 			}
 			want[uid] = mailbox.NewFlags()
