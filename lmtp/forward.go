@@ -82,8 +82,9 @@ func (r *Route) admit(beforeData bool) error {
 	return nil
 }
 
+// release lets the user move to another server. r is nil for a local user.
 func (r *Route) release() {
-	if r.Done != nil {
+	if r != nil && r.Done != nil {
 		r.Done()
 	}
 }

@@ -11,8 +11,6 @@ import (
 	"github.com/rs/zerolog"
 
 	"github.com/starling-mail/starling/internal/base/ending"
-	"github.com/starling-mail/starling/internal/base/pause"
-	"github.com/starling-mail/starling/internal/diagnosis/lmtpreply"
 	"github.com/starling-mail/starling/internal/diagnosis/stage"
 	"github.com/starling-mail/starling/internal/proxy/gate"
 	"github.com/starling-mail/starling/mailbox"
@@ -127,20 +125,14 @@ func (s *session) Rcpt(to string, _ *smtp.RcptOptions) error {
 	return nil
 }
 
-// retryInterval is the pause between the attempts for a recipient whose server is slow.
-const retryInterval = time.Second
-
-// awaitRecipient repeats tryRecipient while the server is slow, because an MTA would retry only after minutes.
-// Between the attempts the user is free to move. A node that is stopping leaves the mail to the others.
+// awaitRecipient repeats tryRecipient while the server is slow. A node that is stopping leaves the mail to
+// the others.
 func (s *session) awaitRecipient(to string) (recipient, error) {
 	began := time.Now()
 	for {
 		r, err := s.tryRecipient(to)
-		if !errors.Is(err, lmtpreply.ErrSlowServer) || time.Since(began) >= ending.MaxStoragePause {
-			return r, err
-		}
-		closed := pause.Sleep(s.ctx, retryInterval)
-		if closed != nil || s.conn.work.Planned() {
+		retry := awaitRetry(s.ctx, began, err)
+		if !retry || s.conn.work.Planned() {
 			return r, err
 		}
 	}

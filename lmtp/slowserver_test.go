@@ -1,6 +1,8 @@
 package lmtp
 
 import (
+	"cmp"
+	"context"
 	"errors"
 	"strings"
 	"sync/atomic"
@@ -10,6 +12,7 @@ import (
 
 	"github.com/starling-mail/starling/internal/base/ending"
 	"github.com/starling-mail/starling/internal/diagnosis/lmtpreply"
+	"github.com/starling-mail/starling/message"
 )
 
 // TestMailWaitsForSlowServer: the wait keeps no route, so it delays no move.
@@ -47,6 +50,59 @@ func TestMailWaitsForSlowServer(t *testing.T) {
 			s.say("RCPT TO:<alice>", tt.reply)
 			if took := time.Since(began); took != tt.wait {
 				t.Errorf("%s: the reply took %v, want %v", name, took, tt.wait)
+			}
+		})
+	}
+}
+
+// TestDeliverWaitsForSlowServer: each attempt has the whole message, although it is read only once.
+func TestDeliverWaitsForSlowServer(t *testing.T) {
+	const text = "Subject: late\r\n\r\ntext\r\n"
+	for name, tt := range map[string]struct {
+		noRouteFor time.Duration
+		slowFor    time.Duration
+		timeout    time.Duration
+		wait       time.Duration
+		err        error
+	}{
+		"a healthy server": {},
+		"a pause":          {slowFor: time.Minute, wait: time.Minute},
+		"a failover":       {noRouteFor: 10 * time.Second, wait: 10 * time.Second},
+		"it stays slow":    {slowFor: time.Hour, wait: 2 * time.Minute, err: lmtpreply.ErrSlowServer},
+		"the caller leaves": {
+			slowFor: time.Hour,
+			timeout: retryInterval / 2,
+			wait:    retryInterval / 2,
+			err:     lmtpreply.ErrSlowServer,
+		},
+	} {
+		synctest.Test(t, func(t *testing.T) {
+			began := time.Now()
+			var delivered int64
+			s := newPipedSession(t, func(o *Options) {
+				toBackend("250 RCPT", "354 DATA", "250 saved", "221 QUIT")(o)
+				find := o.Route
+				o.Route = func(ctx context.Context, name string) (*Route, error) {
+					if time.Since(began) < tt.noRouteFor {
+						return nil, lmtpreply.ErrSlowServer
+					}
+					r, err := find(ctx, name)
+					if time.Since(began) < tt.slowFor {
+						r.Admit = func(bool) error { return lmtpreply.ErrSlowServer }
+					}
+					r.Delivered = func(size int64, _ func() (message.Summary, error)) { delivered += size }
+					return r, err
+				}
+			})
+			defer s.conn.Close()
+			ctx, cancel := context.WithTimeout(t.Context(), cmp.Or(tt.timeout, time.Hour))
+			defer cancel()
+			err := s.server.Deliver(ctx, "alice", "", strings.NewReader(text))
+			if took := time.Since(began); !errors.Is(err, tt.err) || took != tt.wait {
+				t.Errorf("%s: got %v after %v, want %v after %v", name, err, took, tt.err, tt.wait)
+			}
+			if err == nil && delivered != int64(len(text)) {
+				t.Errorf("%s: delivered %d bytes, want %d", name, delivered, len(text))
 			}
 		})
 	}

@@ -15,6 +15,7 @@ func (s *Server) UserName(ctx context.Context, address string) (string, error) {
 		return "", err
 	}
 	if r.route != nil {
+		r.route.release()
 		return "", &mailbox.Error{Kind: mailbox.NonExistent, Op: "recipient", Text: "another server keeps the user's mail"}
 	}
 	return r.User.Name, nil
