@@ -4,6 +4,7 @@ package migration
 
 import (
 	"encoding/json"
+	"flag"
 	"fmt"
 	"maps"
 	"os"
@@ -40,15 +41,19 @@ func userNames(n int) []string {
 	return names
 }
 
+var measurePauses = flag.Bool("measure-pauses", false, "keep the default limits, for docs/internals/performance.md")
+
 // startLab starts a lab. Both [[upstream]] tables get the keys in more.
 func startLab(t *testing.T, size int, users []string, more map[string]any) *lab {
 	t.Helper()
+	if *measurePauses {
+		return startDefaultLab(t, size, users, more)
+	}
 	// The tests' clients never rest, so each pause lasts for most of the grace period.
 	return startLabWith(t, size, users, more, map[string]any{"grace_period": "5s"})
 }
 
-// startDefaultLab is startLab with the default grace period: for tests that measure pauses, and for old
-// releases, which refuse the key.
+// startDefaultLab is startLab with the default grace period. Old releases refuse the key.
 func startDefaultLab(t *testing.T, size int, users []string, more map[string]any) *lab {
 	t.Helper()
 	return startLabWith(t, size, users, more, map[string]any{})

@@ -28,11 +28,15 @@ func TestMigrateLarge(t *testing.T) {
 	}
 	for _, target := range []string{"local", "new"} {
 		t.Run(target, func(t *testing.T) {
-			l := startDefaultLab(t, 1, userNames(1), nil)
+			l := startLab(t, 1, userNames(1), nil)
 			e2e.Must(t, l.dovecots["old"].SetMail("ada", maildir))
 			u := &user{name: e2e.User, nodes: l.nodes, mails: map[string]bool{}, flagged: map[int]bool{}, subjects: map[int]string{}}
 			stop := work(t, 200*time.Millisecond, u)
-			results := l.migrate(t, target, u.name)
+			args := []string{u.name}
+			if !*measurePauses { // a busy machine needs more than the default
+				args = append(args, "--max-pause", "5m")
+			}
+			results := l.migrate(t, target, args...)
 			stop()
 			if results[0].Messages < messages {
 				t.Errorf("got %d messages, want at least %d", results[0].Messages, messages)

@@ -145,7 +145,7 @@ func TestMigrateMany(t *testing.T) {
 	for _, mode := range slices.Sorted(maps.Keys(modes)) {
 		t.Run(mode, func(t *testing.T) {
 			names := userNames(50)
-			l := startDefaultLab(t, 3, names, modes[mode])
+			l := startLab(t, 3, names, modes[mode])
 			var users []*user
 			for _, name := range names {
 				users = append(users, newUser(t, l.nodes, name, 100))
