@@ -1,9 +1,12 @@
 package lmtp
 
 import (
+	"context"
+	"strings"
 	"testing"
 
 	"github.com/starling-mail/starling/mailbox"
+	"github.com/starling-mail/starling/mailstore"
 )
 
 // TestMayPost sends mail to mailboxes that accept it and to one that does not.
@@ -20,5 +23,25 @@ func TestMayPost(t *testing.T) {
 	}
 	if n := len(s.store.delivered("alice", "shut")); n > 0 {
 		t.Errorf("a mailbox without the right p has %d messages", n)
+	}
+}
+
+// An unlistableStore cannot list mailboxes.
+type unlistableStore struct{ *fakeStore }
+
+func (unlistableStore) List(context.Context, mailbox.AccountID) ([]mailstore.Info, error) {
+	return nil, failed("list", mailbox.Unavailable)
+}
+
+// TestFaultIsNoMissingRight: mail whose mailbox cannot be found now is deferred, and not put into INBOX.
+func TestFaultIsNoMissingRight(t *testing.T) {
+	s := newTestServer(t, func(o *Options) {
+		o.Store = unlistableStore{o.Store.(*fakeStore)}
+		o.MayPost = func(_ mailbox.User, box mailbox.ID) bool { return !box.IsZero() }
+	})
+	s.store.box("alice", "Lists")
+	err := s.Deliver(t.Context(), "alice+lists@example.org", "", strings.NewReader(testMail))
+	if mailbox.KindOf(err) != mailbox.Unavailable {
+		t.Errorf("got %v, want an error of kind Unavailable", err)
 	}
 }

@@ -99,6 +99,36 @@ func leaveAndClose(s *testStore, leave func()) {
 	s.Close()
 }
 
+// TestLastResyncEnds: whether or not the backend answers, it keeps neither the watcher nor a planned end waiting.
+func TestLastResyncEnds(t *testing.T) {
+	for _, delay := range []time.Duration{time.Second, 24 * time.Hour} {
+		oddServer(t, "IDLE UIDPLUS MOVE", replying(map[string]string{"UID MOVE": "* VANISHED 1\n"}), nil, func(s *testStore, _ *scriptedServer) {
+			s.login()
+			work := s.lookup("Work").ID
+			other := s.lookup("Other").ID
+			b := s.boxes[work][0]
+			source := &slowSource{recordingSource: recordingSource{mailbox: "Work"}}
+			b.source = source
+			leave := s.Watch(work)
+			pass(time.Second)
+			source.delay = delay
+			_, err := s.Move(s.Context(), work, other, uidRange(1, 1))
+			s.must(err)
+			leave()
+			awaited := s.lastResyncsOf(b.session.account)
+			if len(awaited) == 0 {
+				t.Fatal("a planned end would not wait")
+			}
+
+			pass(time.Hour)
+			same(t, "still watched", b.currentWatcher() != nil, false)
+			for _, last := range awaited {
+				same(t, "ended", last.Work().Ended(), true)
+			}
+		})
+	}
+}
+
 // TestReaderLeavesAtOnce: without a write or a successor, no event is outstanding.
 func TestReaderLeavesAtOnce(t *testing.T) {
 	oddServer(t, "IDLE", nil, nil, func(s *testStore, _ *scriptedServer) {

@@ -238,6 +238,37 @@ func TestFailoverOfDomain(t *testing.T) {
 	})
 }
 
+// TestFailoverOfWholeDomain: no proof is needed if the move disconnects only users who have failed.
+func TestFailoverOfWholeDomain(t *testing.T) {
+	inBubble(t, 0, func(t *testing.T, n *network) {
+		n.configure("n1", func(s *Settings) { s.Pools[0].ByDomain = true })
+		d := n.startAll("n1")[0]
+		ada := connect(t, d, "ada@example.org")
+		d.condemn(ada.Address())
+		d.healthOf(ada.Address()).Served(health.LMTP, "ada@example.org", resultFailed)
+		elapse(time.Second)
+		if !mustLeave(ada) {
+			t.Error("the domain stays")
+		}
+	})
+}
+
+// TestFailureDuringFailover: it must not move the user again after a return to that server.
+func TestFailureDuringFailover(t *testing.T) {
+	inBubble(t, 0, func(t *testing.T, n *network) {
+		d := n.startAll("n1")[0]
+		old := connect(t, d, "ada").Address()
+		d.condemn(old)
+		for range 2 {
+			d.healthOf(old).Served(health.LMTP, "ada", resultFailed)
+			elapse(time.Second)
+		}
+		if failures := d.healthOf(old).OwnFailures(); len(failures) > 0 {
+			t.Errorf("the old server remembers %+v", failures)
+		}
+	})
+}
+
 // TestReturnAfterFailover: a user gets the old server again, but after a hang only if it has worked since.
 func TestReturnAfterFailover(t *testing.T) {
 	for _, outcome := range []health.Outcome{health.Failed, health.Late} {

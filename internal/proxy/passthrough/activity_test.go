@@ -4,6 +4,8 @@ import (
 	"io"
 	"slices"
 	"testing"
+	"testing/synctest"
+	"time"
 
 	"github.com/starling-mail/starling/internal/base/ending"
 	"github.com/starling-mail/starling/internal/testsupport/testwait"
@@ -81,6 +83,42 @@ func TestChangesAreWrites(t *testing.T) {
 			defer session.client.Close()
 			if got := session.client.work.Activity(); got&ending.Writing == 0 {
 				t.Errorf("got the activity %b", got)
+			}
+		})
+	}
+}
+
+// A plannedWork lets a Plan change the state of a client that has no connection.
+type plannedWork struct{ work *ending.Work }
+
+func (p plannedWork) Work() *ending.Work { return p.work }
+func (plannedWork) User() string         { return "ada" }
+func (plannedWork) Leave(ending.Reason)  {}
+func (plannedWork) Close() error         { return nil }
+
+// TestLastCommands: late in a planned end only QUIT reaches the server, and after the end nothing does.
+func TestLastCommands(t *testing.T) {
+	for _, tt := range []struct {
+		cause   ending.Cause
+		command string
+		passes  bool
+	}{
+		{ending.PassthroughReload, "RETR 1\r\n", false},
+		{ending.PassthroughReload, "quit\r\n", true},
+		{ending.Kick, "QUIT\r\n", false},
+	} {
+		synctest.Test(t, func(t *testing.T) {
+			c := &client{}
+			c.stopOnce.Do(func() {}) // there is no connection to stop
+			c.work.Set(ending.Running)
+			defer c.work.End()
+			ending.NewPlan(tt.cause, ending.Options{}).Add(plannedWork{&c.work})
+			time.Sleep(2 * ending.MinTime)
+
+			l := &link{Session: &Session{Service: POP3, client: c}}
+			err := l.admit([]byte(tt.command), true)
+			if (err == nil) != tt.passes {
+				t.Errorf("%+v: got %v", tt, err)
 			}
 		})
 	}
