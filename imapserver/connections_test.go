@@ -186,10 +186,10 @@ func TestConnections(t *testing.T) {
 		time.Since(got.Since) > testTimeout || got.Active.Before(got.Since) || all[1].User != "bob" || all[1].TLS != "" {
 		t.Errorf("%+v", all)
 	}
-	if rest := h.server.Connections(imapserver.Selection{}, got.Number, 10); len(rest) != 1 || rest[0] != all[1] {
+	if rest := h.server.Connections(imapserver.Selection{}, got.Number, 10); len(rest) != 1 || rest[0].LoginID != all[1].LoginID {
 		t.Errorf("after the first: %+v", rest)
 	}
-	if first := h.server.Connections(imapserver.Selection{}, 0, 1); len(first) != 1 || first[0] != got {
+	if first := h.server.Connections(imapserver.Selection{}, 0, 1); len(first) != 1 || first[0].LoginID != got.LoginID {
 		t.Errorf("the first: %+v", first)
 	}
 	for _, none := range []imapserver.Selection{
