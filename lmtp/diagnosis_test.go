@@ -199,9 +199,10 @@ func TestCanceledDeliveryBlamesNoServer(t *testing.T) {
 	ctx, cancel := context.WithCancel(t.Context())
 	defer cancel()
 	s := forwardingTo(t, Route{
-		Dial: func(context.Context) (net.Conn, string, error) {
+		Dial: func(dialing context.Context) (net.Conn, string, error) {
 			cancel()
-			return nil, "", ctx.Err()
+			<-dialing.Done()
+			return nil, "", dialing.Err()
 		},
 		Failed: func() { t.Error("the server is reported as unreachable") },
 	})

@@ -327,7 +327,7 @@ func (h *hop) send(m mail) map[string]error {
 	_, err := h.do(3, "DATA")
 	answered()
 	if err == nil {
-		err = writeData(h, io.MultiReader(strings.NewReader(m.trace.received("")), m.spool.Reader()))
+		err = writeData(h, m.forwarded())
 	}
 	if err != nil {
 		h.end(err)

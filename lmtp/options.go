@@ -52,7 +52,7 @@ type Options struct {
 	// (RFC 5321 §4.5.3.2).
 	Timeout time.Duration
 	// Grace is the time limit for messages that are still being received when the context of Serve
-	// ends. Default 10 seconds.
+	// ends, and for a backend's reply when that of Deliver ends. Default 10 seconds.
 	Grace time.Duration
 
 	// Trusted are the addresses that may connect by TCP. Only trusted clients may connect, since
@@ -104,6 +104,8 @@ type Server struct {
 	counters  counters
 	spooler   spooler
 	refusals  *errorlog.History
+
+	forwarding atomic.Int64 // calls of Deliver that are passing mail on
 }
 
 // New returns a Server.

@@ -20,10 +20,11 @@ func (s *Set) SetGrace(grace time.Duration) { s.grace.Store(int64(grace)) }
 
 // NewPlan returns a Plan with the node's grace period.
 func (f *Frontend) NewPlan(cause ending.Cause, why Reason) *ending.Plan {
-	return ending.NewPlan(cause, ending.Options{Reason: why, Grace: f.grace(), Log: f.o.Log})
+	return ending.NewPlan(cause, ending.Options{Reason: why, Grace: f.Grace(), Log: f.o.Log})
 }
 
-func (f *Frontend) grace() time.Duration {
+// Grace returns the node's grace period.
+func (f *Frontend) Grace() time.Duration {
 	return cmp.Or(time.Duration(f.set.grace.Load()), defaults.ServerGracePeriod)
 }
 
@@ -48,7 +49,7 @@ func (f *Frontend) shutdownPlan(limit time.Duration) *ending.Plan {
 	if limit == NoLimit {
 		return f.NewPlan(ending.Shutdown, Shutdown)
 	}
-	return ending.NewPlan(ending.TimedShutdown, ending.Options{Reason: Shutdown, Grace: min(f.grace(), limit), Log: f.o.Log})
+	return ending.NewPlan(ending.TimedShutdown, ending.Options{Reason: Shutdown, Grace: min(f.Grace(), limit), Log: f.o.Log})
 }
 
 // Shutdown closes the listeners, begins the planned end of all clients, and returns when they are gone.

@@ -10,6 +10,7 @@ import (
 	"slices"
 	"strings"
 	"sync"
+	"sync/atomic"
 	"testing"
 
 	"github.com/starling-mail/starling/admin"
@@ -27,6 +28,7 @@ import (
 // "user". It defers the mail of others after DATA, like Dovecot for system accounts.
 type fakeBackend struct {
 	imap, lmtp string
+	afterDot   atomic.Pointer[func()] // if set, it is called before the reply to a message
 
 	mu       sync.Mutex
 	refusal  string   // the reply to each RCPT, unless it is empty
@@ -85,6 +87,9 @@ func (b *fakeBackend) talkLMTP(c net.Conn) {
 		if line == "DATA" {
 			text.PrintfLine("354 go on")
 			text.ReadDotBytes()
+			if hook := b.afterDot.Load(); hook != nil {
+				(*hook)()
+			}
 		}
 		b.mu.Lock()
 		switch {

@@ -11,6 +11,7 @@ import (
 	"github.com/starling-mail/starling/admin"
 	"github.com/starling-mail/starling/config"
 	"github.com/starling-mail/starling/imapserver"
+	"github.com/starling-mail/starling/internal/base/ending"
 	"github.com/starling-mail/starling/internal/peers/balance"
 )
 
@@ -153,22 +154,18 @@ func (s *Server) shutDown(control *http.Server, running *tasks) {
 	settings := s.config.Load().Server
 	grace, cancel := context.WithTimeout(context.Background(), settings.ShutdownTimeout)
 	defer cancel()
+	limit := context.Background() // the planned end has its own
+	if settings.ShutdownLimit > 0 {
+		limit = grace
+	}
 
-	running.Go(func() {
-		if err := control.Shutdown(grace); err != nil {
-			control.Close()
-		}
-	})
+	running.Go(func() { s.shutDownControl(grace, limit, control) })
 	running.Go(func() {
 		if err := s.runner.handOver(grace); err != nil {
 			s.logUnhandledEvents(err)
 		}
 	})
 	s.drainer.CloseListeners()
-	limit := context.Background() // the planned end has its own
-	if settings.ShutdownLimit > 0 {
-		limit = grace
-	}
 	s.shutDownClients(limit, running)
 	running.Wait() // also for the planned end of LMTP
 
@@ -185,6 +182,19 @@ func (s *Server) shutDown(control *http.Server, running *tasks) {
 	if err := s.monitor.close(last); err != nil {
 		s.log.Warn().Err(err).Msg("the admin listener did not stop in time")
 	}
+}
+
+// shutDownControl waits for the running subcommands until grace ends. An "imapd deliver" whose mail a backend is
+// storing may take until limit ends, because its MTA would repeat the mail.
+func (s *Server) shutDownControl(grace, limit context.Context, control *http.Server) {
+	defer control.Close()
+	if err := control.Shutdown(grace); err == nil {
+		return
+	}
+	s.lmtp.AwaitDeliveries(limit)
+	lastAnswers, cancel := context.WithTimeout(limit, ending.GoodbyeTime)
+	defer cancel()
+	control.Shutdown(lastAnswers) // Close ends the rest
 }
 
 func (s *Server) logUnhandledEvents(err error) {
