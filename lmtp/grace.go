@@ -29,7 +29,11 @@ func (s *Server) forwardWithGrace(ctx context.Context, m mail, to recipient) err
 
 	awaitingReply, answered := context.WithCancel(connection)
 	stopGrace := context.AfterFunc(ctx, func() {
-		pause.Sleep(awaitingReply, s.grace())
+		expired := pause.Sleep(awaitingReply, s.grace()) == nil
+		if expired {
+			s.o.Log.Warn().Str("user", to.User.Name).Str("server", to.route.Address).Str("message_id", m.sentAs.messageID).
+				Msg("the server has not confirmed a mail in time, so it may arrive twice")
+		}
 		abort()
 	})
 	defer stopGrace()

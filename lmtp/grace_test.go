@@ -12,6 +12,8 @@ import (
 	"testing/synctest"
 	"time"
 
+	"github.com/rs/zerolog"
+
 	"github.com/starling-mail/starling/internal/base/pause"
 	"github.com/starling-mail/starling/internal/frontend"
 	"github.com/starling-mail/starling/mailbox"
@@ -70,7 +72,9 @@ func TestCanceledDeliverIsNotDoubled(t *testing.T) {
 	} {
 		synctest.Test(t, func(t *testing.T) {
 			backend := &pausingBackend{step: tt.step, pause: canceledAfter + tt.pause}
+			var log strings.Builder
 			s := newPipedSession(t, func(o *Options) {
+				o.Log = zerolog.New(&log).Level(zerolog.WarnLevel)
 				o.Grace = cmp.Or(tt.limit, frontend.NoLimit)
 				withRoute(func(_ string, r *Route) {
 					r.Dial = func(context.Context) (net.Conn, string, error) {
@@ -107,6 +111,10 @@ func TestCanceledDeliverIsNotDoubled(t *testing.T) {
 			time.Sleep(backend.pause + time.Second)
 			if backend.stored.Load() != tt.stored {
 				t.Errorf("%s: stored: %t, want %t", name, backend.stored.Load(), tt.stored)
+			}
+			mayDouble := tt.stored && !tt.confirmed
+			if strings.Contains(log.String(), "alice@example.org") != mayDouble {
+				t.Errorf("%s: logged %q, want a warning: %t", name, &log, mayDouble)
 			}
 		})
 	}
