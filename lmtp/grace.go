@@ -31,7 +31,7 @@ func (s *Server) forwardWithGrace(ctx context.Context, m mail, to recipient) err
 	stopGrace := context.AfterFunc(ctx, func() {
 		expired := pause.Sleep(awaitingReply, s.grace()) == nil
 		if expired {
-			s.o.Log.Warn().Str("user", to.User.Name).Str("server", to.route.Address).Str("message_id", m.sentAs.messageID).
+			s.o.Log.Warn().Str("user", to.name).Str("server", to.route.Address).Str("message_id", m.sentAs.messageID).
 				Msg("the server has not confirmed a mail in time, so it may arrive twice")
 		}
 		abort()
