@@ -238,7 +238,7 @@ func (c *conn) closeSockets() error {
 	c.work.End()
 	if c.loggedIn.Load() && isRelayed(c.credential) {
 		c.credential.(imaprelay.Backend).Link().Close()
-		defer c.spot.Wake() // closing a parked socket wakes nobody
 	}
+	defer c.spot.Wake() // closing a parked socket wakes nobody
 	return c.stream.Close()
 }
