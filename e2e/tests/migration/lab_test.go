@@ -41,7 +41,7 @@ func userNames(n int) []string {
 	return names
 }
 
-var measurePauses = flag.Bool("measure-pauses", false, "keep the default limits, for docs/internals/performance.md")
+var measurePauses = flag.Bool("measure-pauses", false, "keep the default limits and the full load, for docs/internals/performance.md")
 
 // startLab starts a lab. Both [[upstream]] tables get the keys in more.
 func startLab(t *testing.T, size int, users []string, more map[string]any) *lab {

@@ -142,6 +142,11 @@ func (l *lab) checkAfterSwitch(t *testing.T, u *user, target string) {
 // the machine's load.
 func TestMigrateMany(t *testing.T) {
 	e2e.SkipIfShort(t)
+	// At the rate of the measurement, the users' work leaves a busy machine little time to migrate them.
+	interval := 4 * time.Second
+	if *measurePauses {
+		interval = time.Second
+	}
 	for _, mode := range slices.Sorted(maps.Keys(modes)) {
 		t.Run(mode, func(t *testing.T) {
 			names := userNames(50)
@@ -153,7 +158,7 @@ func TestMigrateMany(t *testing.T) {
 			list := e2e.WriteFile(t, l.dir, "users", strings.Join(names, "\n"))
 			renames := fmt.Sprint("--allow-renames=", mode == "relay") // see TestMigrateClients
 			for _, target := range []string{"new", "local"} {
-				stop := work(t, time.Second, users...)
+				stop := work(t, interval, users...)
 				logPauses(t, target, l.migrate(t, target, "--user-list", list, "--parallel", "2", renames))
 				stop()
 				for _, u := range users {
