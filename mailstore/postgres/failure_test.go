@@ -116,7 +116,7 @@ func ends(b []byte) bool { return len(b) >= 6 && b[len(b)-6] == 'Z' && b[len(b)-
 // must fail with kind Unknown, and its change must not be published.
 func TestOutcomeUnknown(t *testing.T) {
 	r, url := between(t, database(t))
-	s := open(t, Options{URL: url, ResolveTimeout: 300 * time.Millisecond, MaintainEvery: time.Hour})
+	s := open(t, Options{URL: url, Uncompress: true, ResolveTimeout: 300 * time.Millisecond, MaintainEvery: time.Hour})
 	_, inbox := addAccount(t, s, "ada")
 	l := newLedger()
 	for range 2 {
@@ -124,8 +124,8 @@ func TestOutcomeUnknown(t *testing.T) {
 			t.Fatal(err)
 		}
 	}
-	r.losing(func(b []byte, inserted bool) bool {
-		lost := ends(b) && inserted // not an answer to maintenance, which runs meanwhile
+	r.losing(func(b []byte, hasMail bool) bool {
+		lost := ends(b) && hasMail // not an answer to a background task
 		if lost {
 			r.mu.Lock()
 			r.shut = true

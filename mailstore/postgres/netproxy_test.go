@@ -21,7 +21,7 @@ type netProxy struct {
 	conns map[net.Conn]bool
 	// lose is called with each piece of data from the server. If it returns true, the piece is lost
 	// and the connection ends.
-	lose func(piece []byte, inserted bool) bool
+	lose func(piece []byte, hasMail bool) bool
 	shut bool // new connections are refused
 	// stuck, if set, delays all data until it is closed.
 	stuck chan struct{}
@@ -72,18 +72,25 @@ func (r *netProxy) accept() {
 		r.conns[c], r.conns[s] = true, true
 		r.mu.Unlock()
 		var spoken atomic.Bool // the server has sent data since its client last did
-		r.tasks.Go(func() { r.copy(s, c, func([]byte) bool { r.count(&spoken); return false }) })
+		var hasMail atomic.Bool
 		r.tasks.Go(func() {
-			inserted := false
+			r.copy(s, c, func(b []byte) bool {
+				r.count(&spoken)
+				if bytes.Contains(b, []byte("\r\nSubject: ")) {
+					hasMail.Store(true)
+				}
+				return false
+			})
+		})
+		r.tasks.Go(func() {
 			r.copy(c, s, func(b []byte) bool {
 				spoken.Store(true)
 				r.mu.Lock()
 				lose := r.lose
 				r.mu.Unlock()
-				inserted = inserted || bytes.Contains(b, []byte("INSERT"))
-				lost := lose != nil && lose(b, inserted)
+				lost := lose != nil && lose(b, hasMail.Load())
 				if ends(b) {
-					inserted = false
+					hasMail.Store(false)
 				}
 				return lost
 			})
@@ -172,8 +179,8 @@ func (r *netProxy) hold() (release func()) {
 }
 
 // losing sets the function that decides which of the server's data are lost. It is told whether the
-// current transaction has inserted rows.
-func (r *netProxy) losing(lose func(piece []byte, inserted bool) bool) {
+// client has sent an uncompressed mail in the current transaction.
+func (r *netProxy) losing(lose func(piece []byte, hasMail bool) bool) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	r.lose = lose
