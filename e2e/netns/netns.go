@@ -90,6 +90,9 @@ func New(machines int) (_ *Network, err error) {
 // uplink connects this process's own namespace to the switch. It returns the prefix of all
 // addresses in the network. They are from the range for network benchmarks (RFC 2544), which is
 // never routed.
+//
+// This side gets a local route instead of an address: Chromium, which other tests run meanwhile,
+// aborts its requests whenever an address of the host comes or goes.
 func (n *Network) uplink() (prefix string, err error) {
 	for range 20 { // until a name is free; the name determines the addresses
 		k := rand.IntN(512)
@@ -99,9 +102,11 @@ func (n *Network) uplink() (prefix string, err error) {
 		if err != nil {
 			continue
 		}
+		_ = run("ip", "link", "set", name, "addrgenmode", "none") // no link-local address; fails without IPv6
 		return prefix, errors.Join(
-			run("ip", "addr", "add", prefix+"1/24", "dev", name),
 			run("ip", "link", "set", name, "up"),
+			run("ip", "route", "add", "local", prefix+"1", "dev", name),
+			run("ip", "route", "add", prefix+"0/24", "dev", name, "src", prefix+"1"),
 			n.hub.run("ip", "link", "set", "host", "master", "switch", "up"))
 	}
 	return "", fmt.Errorf("%w: %w", ErrMissing, err)
