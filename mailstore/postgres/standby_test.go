@@ -137,6 +137,8 @@ func TestMissingStandby(t *testing.T) {
 	if err := <-commitWithoutStandby(t, s, standby, inbox); mailbox.KindOf(err) != mailbox.Unknown {
 		t.Errorf("the first write: %v", err)
 	}
+	// This node has not written, so it learns only after a heartbeat, which a busy machine delays.
+	eventually(t, func() bool { return len(other.MissingStandbys()) == 1 })
 	startedMeanwhile := open(t, o)
 	nodes := []*Store{s, other, startedMeanwhile}
 	for _, node := range nodes {
