@@ -30,40 +30,47 @@ func TestPlannedEndOfRelay(t *testing.T) {
 		lateCopy + "C b COPY 2 x|1s":                                                        {"a", "a BYE"},
 		lateCopy + "C b STORE 1 x|S b OK done|500ms|C c EXPUNGE|C d EXPUNGE|S c OK done|1s": {"a b c", "a b c BYE"},
 	} {
-		synctest.Test(t, func(t *testing.T) {
-			testwait.LimitBubble(t)
-			h := newRelayHost(t)
-			ln := imaptest.NewListener()
-			h.serve(ln, imapserver.ListenerOptions{})
-			client, backend := imaptest.NewConn(), imaptest.NewConn()
-			defer backend.HangUp()
-			defer client.HangUp()
-			h.expectLogin(backend, func() error { return nil }, "IMAP4rev1")
-			ln.Offer(client)
-			client.Send("l LOGIN alice secret\r\n")
-			synctest.Wait()
-			client.Received()
-			for step := range strings.SplitSeq(script, "|") {
-				switch who, line, _ := strings.Cut(step, " "); who {
-				case "C":
-					client.Send(line + "\r\n")
-				case "S":
-					backend.Send(line + "\r\n")
-				case "END":
-					h.server.LogOut(h.user.Account)
-				default:
-					pause, err := time.ParseDuration(step)
-					h.must(err)
-					time.Sleep(pause)
-				}
-				synctest.Wait()
-			}
-			gotBackend, gotClient := tagsOf(backend), tagsOf(client)
-			if gotBackend != want.backend || gotClient != want.client {
-				t.Errorf("%s: the backend got %q, and the client %q; want %q", script, gotBackend, gotClient, want)
-			}
-		})
+		backend, client := playPlannedEnd(t, script)
+		if backend != want.backend || client != want.client {
+			t.Errorf("%s: the backend got %q, and the client %q; want %q", script, backend, client, want)
+		}
 	}
+}
+
+// playPlannedEnd runs a script, and returns the tags that each side has got.
+func playPlannedEnd(t *testing.T, script string) (backendTags, clientTags string) {
+	synctest.Test(t, func(t *testing.T) {
+		testwait.LimitBubble(t)
+		h := newRelayHost(t)
+		ln := imaptest.NewListener()
+		h.serve(ln, imapserver.ListenerOptions{})
+		client, backend := imaptest.NewConn(), imaptest.NewConn()
+		defer backend.HangUp()
+		defer client.HangUp()
+		h.expectLogin(backend, func() error { return nil }, "IMAP4rev1")
+		ln.Offer(client)
+		client.Send("l LOGIN alice secret\r\n")
+		synctest.Wait()
+		client.Received()
+		for step := range strings.SplitSeq(script, "|") {
+			switch who, line, _ := strings.Cut(step, " "); who {
+			case "C":
+				client.Send(line + "\r\n")
+			case "S":
+				backend.Send(line + "\r\n")
+			case "END":
+				h.server.LogOut(h.user.Account)
+			default:
+				pause, err := time.ParseDuration(step)
+				h.must(err)
+				time.Sleep(pause)
+			}
+			synctest.Wait()
+		}
+		backendTags = tagsOf(backend)
+		clientTags = tagsOf(client)
+	})
+	return backendTags, clientTags
 }
 
 // tagsOf returns the first word of each new line, or the second one of an untagged response.

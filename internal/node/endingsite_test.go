@@ -44,7 +44,7 @@ var dialects = map[string]dialect{
 		login:    []exchange{{"a LOGIN USER_NAME secret", "a OK"}},
 		noop:     exchange{"n NOOP", "n OK"},
 		write:    exchange{"w " + slowWrite, "w OK"},
-		answers:  map[string]string{"": "TAG OK done", "CAPABILITY": "* CAPABILITY IMAP4rev1\r\nTAG OK done"},
+		answers:  map[string]string{"": "TAG OK done", "IDLE": "+ idling", "CAPABILITY": "* CAPABILITY IMAP4rev1\r\nTAG OK done"},
 	},
 	config.ProtocolPOP3: {
 		greeting: "+OK",

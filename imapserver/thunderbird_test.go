@@ -1,0 +1,36 @@
+package imapserver_test
+
+import "testing"
+
+// TestThunderbirdInPlannedEndOfRelay has scripts as TestPlannedEndOfRelay does.
+func TestThunderbirdInPlannedEndOfRelay(t *testing.T) {
+	const (
+		thunderbird = `C i ID ("name" "Thunderbird" "version" "153.0")|S i OK done|`
+		android     = `C i ID ("name" "Thunderbird for Android" "version" "10.0")|S i OK done|`
+		idle        = "C a IDLE|S + idling|"
+		upload      = "C a APPEND x {3+}|C m|C |"
+	)
+	for script, want := range map[string]struct{ backend, client string }{
+		thunderbird + idle + "END": {"i a", "i + OK"},
+		android + idle + "END":     {"i a", "i + BYE"},
+		thunderbird + "END|1s":     {"i", "i"},
+
+		// These commands may be repeated.
+		thunderbird + "C a UID STORE 1 x|END|32s":                            {"i a", "i"},
+		thunderbird + "C a UID MOVE 1 x|END|26s|S a OK done|C b MOVE 2 x|1s": {"i a", "i a"},
+		thunderbird + "C a UID MOVE 1 x|S a OK done|C b STORE 1 x|END|32s":   {"i a b", "i a"},
+		thunderbird + "C a APPEND x {6+}|C m|END|5s|C m|C ":                  {"i a m", "i"},
+		thunderbird + upload + "END|26s|S a OK done|C b NOOP|S b OK done|2s": {"i a m b", "i a b"},
+
+		// These would add their mail twice.
+		thunderbird + "C a UID COPY 1 x|END|32s":                           {"i a", "i BYE"},
+		thunderbird + "C a UID MOVE 1 x|C b NOOP|END|32s":                  {"i a b", "i BYE"},
+		thunderbird + upload + "END|32s":                                   {"i a m", "i BYE"},
+		thunderbird + "C a UID COPY 1 x|S a OK done|C b STORE 1 x|END|32s": {"i a b", "i a BYE"},
+	} {
+		backend, client := playPlannedEnd(t, script)
+		if backend != want.backend || client != want.client {
+			t.Errorf("%s: the backend got %q, and the client %q; want %q", script, backend, client, want)
+		}
+	}
+}
