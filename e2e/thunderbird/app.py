@@ -93,7 +93,8 @@ def install(dir):
 
 
 class Thunderbird:
-    """A running Thunderbird. js() runs a script in it, and log() returns its IMAP log."""
+    """A running Thunderbird. js() runs a script in it, and log() returns its IMAP log. A value of None in prefs
+    stands for Thunderbird's default."""
 
     def __init__(self, host, port, user, security, visible, prefs):
         self.display = self.process = None
@@ -119,7 +120,18 @@ class Thunderbird:
         })
         with open(os.path.join(profile, "user.js"), "w") as f:
             for k, v in prefs.items():
-                f.write("user_pref(%s, %s);\n" % (json.dumps(k), json.dumps(v)))
+                if v is not None:
+                    f.write("user_pref(%s, %s);\n" % (json.dumps(k), json.dumps(v)))
+        self.launch(visible)
+
+    def restart(self):
+        """Quits as a user does, and starts without a screen with the same profile. The log begins again."""
+        self.js("Services.wm.getMostRecentWindow('mail:3pane').setTimeout(() => Services.startup.quit(Ci.nsIAppStartup.eForceQuit));")
+        self.process.wait(START_TIMEOUT)
+        self.launch(visible=False)
+
+    def launch(self, visible):
+        app, profile = os.path.join(self.dir, "app"), os.path.join(self.dir, "profile")
         with socket.socket() as s:
             s.bind(("127.0.0.1", 0))
             drive = s.getsockname()[1]
