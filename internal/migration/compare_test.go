@@ -110,6 +110,11 @@ func TestEncodingOfNames(t *testing.T) {
 		if got := compare(source, imported).changesNames(); got != c.want {
 			t.Errorf("%+v: got %v, want %v", c, got, c.want)
 		}
+		source.hidesUTF8 = true
+		imported, _ = source.asImported()
+		if compare(source, imported).changesNames() {
+			t.Errorf("%+v: the name changes, although the node hides UTF8=ACCEPT", c)
+		}
 	}
 }
 

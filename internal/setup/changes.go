@@ -43,18 +43,6 @@ func (s *setup) warnOfLostSettings(conf []byte) {
 	}
 }
 
-// showsSlash reports whether a configuration file has a backend without keep_separator. Its clients
-// have stored names with "/".
-func showsSlash(file string) bool {
-	var old struct {
-		Upstream []struct {
-			KeepSeparator bool `toml:"keep_separator"`
-		}
-	}
-	_, err := toml.DecodeFile(file, &old)
-	return err == nil && len(old.Upstream) > 0 && !old.Upstream[0].KeepSeparator
-}
-
 // compareTables compares two versions of a table. prefix is its name with a dot, or "" for the file.
 func (c *settingChanges) compareTables(prefix string, before, after tomlTable) {
 	for _, key := range slices.Sorted(maps.Keys(before)) {

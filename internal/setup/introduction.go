@@ -34,9 +34,10 @@ var quickstartOAuthText string
 // templates.
 type Introduction struct {
 	User, Password, Program, Config string
-	Upstream                        string // its address, or "" for a store on this machine
-	Relays                          bool   // the backend has mode = "relay"
-	ModeAdvice                      string // may be empty
+	Upstream                        string     // its address, or "" for a store on this machine
+	Relays                          bool       // the backend has mode = "relay"
+	ModeAdvice                      string     // may be empty
+	UTF8                            utf8Choice // zero unless this start has made the choice
 
 	Host, Port, Connection string // for a mail client
 	Plain                  string // the port with STARTTLS; empty if there is none
