@@ -286,7 +286,7 @@ func (n *Node) reconcile(ctx context.Context) {
 	if n.closing {
 		return
 	}
-	now := make(map[string]*peer)
+	peers := make(map[string]*peer)
 	streamless := false
 	members := n.membersLocked()
 	for _, m := range members {
@@ -295,7 +295,7 @@ func (n *Node) reconcile(ctx context.Context) {
 			continue
 		}
 		if p := n.peers[m.Name]; m.StreamOnly || p != nil && p.member.Instance == m.Instance && p.member.Stream == m.Stream {
-			now[m.Name] = p
+			peers[m.Name] = p
 			continue
 		}
 		p := newPeer(n, m)
@@ -303,19 +303,19 @@ func (n *Node) reconcile(ctx context.Context) {
 		own, cancel := context.WithCancel(ctx)
 		p.cancel = cancel
 		n.work.Go(func() { p.run(own) })
-		now[m.Name] = p
+		peers[m.Name] = p
 	}
 	for name, p := range n.peers {
-		if now[name] != p {
+		if peers[name] != p {
 			p.cancel()
 		}
 	}
 	for name, s := range n.inbounds {
-		if now[name] == nil && s.open.Load() == 0 && len(n.inbounds) > maxInbounds/2 {
+		if peers[name] == nil && s.open.Load() == 0 && len(n.inbounds) > maxInbounds/2 {
 			delete(n.inbounds, name)
 		}
 	}
-	n.peers, n.streamless = now, streamless
+	n.peers, n.streamless = peers, streamless
 	n.listeners.Store(slices.ContainsFunc(members, func(m Member) bool { return m.meta.listeners }))
 	n.reconcileMessengers(ctx, members)
 }

@@ -9,6 +9,9 @@ import (
 )
 
 // Send implements eventbus.Transport. It queues events for each other member and for gossip.
+//
+// In interest mode, a member gets only the events that it wants. With Options.Batch it gets all events,
+// but only a wanted one wakes its queue and starts the measurement of the delay.
 func (n *Node) Send(events []mailbox.Event) {
 	n.recent.fromStream(events)
 	n.mu.RLock()

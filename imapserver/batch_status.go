@@ -9,12 +9,16 @@ import (
 	"github.com/starling-mail/starling/mailstore"
 )
 
-// A statusBatch is a batch of STATUS. Either the backend's answers are passed on for all commands, or for none.
+// A statusBatch is a batch of STATUS commands. Either the backend's responses are passed on for all
+// commands, or for none. So add fills only one of args and passed, and the first command decides which.
 type statusBatch struct {
-	conn   *conn
-	args   []wire.Status
+	conn *conn
+	// args has the commands whose items Starling knows, and answers from a lookup.
+	args []wire.Status
+	// passed has the commands with other items, which only the backend can answer.
 	passed []mailstore.Passed
 
+	// send sets infos to the results for args, or answers to those for passed, in the same order.
 	infos   []contract.Result[mailstore.Info]
 	answers []contract.Result[contract.PassedAnswer]
 }

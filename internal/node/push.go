@@ -131,7 +131,8 @@ func (n *storeStage) pushGroup(names *webhook.Names) durable.Group {
 // again.
 const renewTimeout = 3 * time.Second
 
-// renewPassword is auth.Options.Renew.
+// renewPassword implements auth.Options.Renew. The push service learns of the new hash first, so that
+// it does not take it for a change of the password.
 func (n *storeStage) renewPassword(ctx context.Context, name, old, renewed string) error {
 	ctx, cancel := context.WithTimeout(ctx, renewTimeout)
 	defer cancel()

@@ -13,17 +13,31 @@ import (
 	"github.com/starling-mail/starling/mailstore/upstream/conn"
 )
 
-// A watcherConnection is a watcher's connection, or its request for one.
+// A watcherConnection is a watcher's connection, or its request for one. Only the watcher's goroutine
+// uses it.
 type watcherConnection struct {
-	wanted    scheduler.Request // a connection to wait on
-	requested scheduler.Request // by the ticket, or for the lease
-	ticket    *connpool.Ticket  // nil while the watcher has its connection, or backs off
+	// wanted describes the connection on which the watcher should wait. It is computed before each
+	// step, since it depends on whether a client has selected the mailbox, and whether NOTIFY works.
+	wanted scheduler.Request
+	// requested is the value of wanted at the last requestLease. If the two differ, the watcher
+	// gives up its ticket or its lease, and makes a new request.
+	requested scheduler.Request
+	// ticket is the pending request. It becomes nil when the watcher takes its result, or backs off.
+	// It stays pending while the watcher uses a borrowed connection.
+	ticket *connpool.Ticket
 
-	lease    *connpool.Lease // nil without one
-	state    leaseState
+	// lease is the connection, from takeLease until release. It is nil exactly if state is noLease.
+	lease *connpool.Lease
+	// state is the source of watcherState.lease.
+	state leaseState
+	// leasedAt is the time of the last successful takeLease.
 	leasedAt time.Time
 
-	failures int // attempts in a row that have failed
+	// failures counts consecutive failures, and sets the length of the back-off. It returns to 0
+	// when a lease is released without an error, or has lasted for BackoffMax.
+	failures int
+	// failedAt and retryAt are the start and the end of the back-off, at least BackoffMin apart.
+	// requestLease resets retryAt to zero; failedAt has no meaning then.
 	failedAt time.Time
 	retryAt  time.Time
 }
@@ -34,13 +48,12 @@ func (w *mailboxWatcher) observeConnection(s *watcherState, selected bool) {
 	c.wanted = w.wantedLease(selected)
 	s.lease = c.state
 	if c.lease != nil {
-		borrowed := c.lease.Preempted() == nil
-		s.keeps = !borrowed && !preempted(c.lease) && c.wanted == c.requested
+		s.mayKeepConn = !isBorrowed(c.lease) && !preempted(c.lease) && c.wanted == c.requested
 		return
 	}
 	s.retryAt = c.retryAt
 	if !c.retryAt.IsZero() {
-		s.hurryAt = earliest(c.retryAt, c.failedAt.Add(w.group.o.Current().BackoffMin))
+		s.waiterRetryAt = earliest(c.retryAt, c.failedAt.Add(w.group.o.Current().BackoffMin))
 	}
 	s.requested = c.ticket != nil && c.wanted == c.requested
 	s.degraded = s.requested && w.passOnObstacle()
@@ -116,8 +129,8 @@ func (w *mailboxWatcher) borrowLease(s *watcherState) {
 		w.recheck()
 	}
 	ticket := w.connection.ticket
-	borrowing := w.box.session.Request(scheduler.Request{Kind: scheduler.Resync, Mailbox: w.box.name, Background: !s.callers})
-	if !s.callers {
+	borrowing := w.box.session.Request(scheduler.Request{Kind: scheduler.Resync, Mailbox: w.box.name, Background: !s.hasWaiters})
+	if !s.hasWaiters {
 		w.setBorrowing(borrowing)
 		defer w.setBorrowing(nil)
 		w.hurryBorrowing()
@@ -170,7 +183,7 @@ func (w *mailboxWatcher) redeemTicket() {
 func (w *mailboxWatcher) takeLease(ticket *connpool.Ticket) {
 	l, err := ticket.Await(w.stopping)
 	if err != nil {
-		w.lacksLease(err)
+		w.onLeaseError(err)
 		return
 	}
 	c := &w.connection
@@ -179,14 +192,15 @@ func (w *mailboxWatcher) takeLease(ticket *connpool.Ticket) {
 	c.leasedAt = time.Now()
 	l.Updates = w.onUpdate
 	w.pacer.isDovecot = l.IsDovecot()
-	if l.Preempted() != nil {
+	if !isBorrowed(l) {
 		w.box.session.OnPreemption(l, w.wakeUp)
 		w.pacer.record.watchers.Add(1)
 	}
 }
 
-// lacksLease follows a request for a connection that has failed.
-func (w *mailboxWatcher) lacksLease(err error) {
+// onLeaseError handles a failed request for a connection: waiting clients get the error, and the
+// next attempt is delayed.
+func (w *mailboxWatcher) onLeaseError(err error) {
 	if w.stopping.Err() != nil {
 		return
 	}
@@ -222,9 +236,9 @@ func (w *mailboxWatcher) release(err error) {
 	case !resynced && l.Stale(w.stopping), errors.Is(err, conn.ErrClosed) && preempted(l):
 		err = nil // the pool has another connection, or needs the room of this one
 	default:
-		end = w.verdict(l.Conn, err)
+		end = w.goneEvent(l.Conn, err)
 	}
-	if l.Preempted() != nil {
+	if !isBorrowed(l) {
 		w.pacer.record.watchers.Add(-1)
 	}
 	l.Release()
@@ -242,6 +256,10 @@ func (w *mailboxWatcher) release(err error) {
 	}
 }
 
+// isBorrowed reports whether l is a lease for commands, which a watcher must release after one resync.
+// The pool never preempts such a lease, so it has no channel for that.
+func isBorrowed(l *connpool.Lease) bool { return l.Preempted() == nil }
+
 // preempted reports whether the pool needs a watcher's connection.
 func preempted(l *connpool.Lease) bool {
 	select {
@@ -252,9 +270,9 @@ func preempted(l *connpool.Lease) bool {
 	}
 }
 
-// verdict returns the kind of event that must be published because of err, or 0 if the error may be
+// goneEvent returns the kind of event that must be published because of err, or 0 if the error may be
 // temporary.
-func (w *mailboxWatcher) verdict(c *conn.Conn, err error) mailbox.EventKind {
+func (w *mailboxWatcher) goneEvent(c *conn.Conn, err error) mailbox.EventKind {
 	if isReplaced(err) {
 		return mailbox.EventUIDValidityChanged
 	}
@@ -304,7 +322,7 @@ func (w *mailboxWatcher) noteFailure(err error) time.Duration {
 	return w.group.o.Current().Backoff(w.connection.failures - 1)
 }
 
-// recovered follows a successful resync.
+// recovered clears the watcher's failure after a successful resync.
 func (w *mailboxWatcher) recovered() {
 	if w.failing.Swap(false) {
 		w.logSeldom(zerolog.InfoLevel, nil, "mailbox is followed again")

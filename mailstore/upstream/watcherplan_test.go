@@ -13,7 +13,7 @@ func TestWatcherSteps(t *testing.T) {
 	soon, past := planTime.Add(time.Second), planTime.Add(-time.Second)
 	const idleTime = time.Minute
 	idling := func(change func(*watcherState)) watcherState {
-		s := watcherState{lease: leaseResynced, keeps: true, hasIdle: true, idleTime: idleTime}
+		s := watcherState{lease: leaseResynced, mayKeepConn: true, hasIdle: true, idleTime: idleTime}
 		change(&s)
 		return s
 	}
@@ -24,8 +24,8 @@ func TestWatcherSteps(t *testing.T) {
 		"new":                    {watcherState{}, watcherStep{kind: stepRequest}},
 		"requested":              {watcherState{requested: true, compareAt: past}, watcherStep{kind: stepAwaitLease}},
 		"after a failure":        {watcherState{retryAt: soon, urgency: urgent}, watcherStep{stepBackOff, soon}},
-		"a client shortens it":   {watcherState{retryAt: soon, hurryAt: past, callers: true}, watcherStep{kind: stepRequest}},
-		"a client does not rest": {watcherState{requested: true, callers: true, restUntil: soon}, watcherStep{kind: stepBorrow}},
+		"a client shortens it":   {watcherState{retryAt: soon, waiterRetryAt: past, hasWaiters: true}, watcherStep{kind: stepRequest}},
+		"a client does not rest": {watcherState{requested: true, hasWaiters: true, restUntil: soon}, watcherStep{kind: stepBorrow}},
 		"a hint does":            {watcherState{requested: true, urgency: urgent, restUntil: soon}, watcherStep{stepAwaitLease, soon}},
 		"a write can wait":       {watcherState{requested: true, urgency: whenLeased}, watcherStep{kind: stepAwaitLease}},
 		"but not for long":       {watcherState{requested: true, urgency: whenLeased, degraded: true}, watcherStep{kind: stepBorrow}},
@@ -44,7 +44,7 @@ func TestWatcherSteps(t *testing.T) {
 		"a comparison":      {idling(func(s *watcherState) { s.compareAt = past }), watcherStep{kind: stepCompare}},
 		"a deleted mailbox": {idling(func(s *watcherState) { s.reopen = true }), watcherStep{kind: stepCompare}},
 		"refused IDLE":      {idling(func(s *watcherState) { s.idleFrom = soon }), watcherStep{stepPause, soon}},
-		"preempted":         {idling(func(s *watcherState) { s.keeps = false }), watcherStep{kind: stepRelease}},
+		"preempted":         {idling(func(s *watcherState) { s.mayKeepConn = false }), watcherStep{kind: stepRelease}},
 		"stopped":           {idling(func(s *watcherState) { s.stopping = true }), watcherStep{kind: stepRelease}},
 	}
 	for name, c := range cases {
@@ -60,26 +60,26 @@ func drawWatcherState(t *rapid.T) watcherState {
 		return rapid.SampledFrom([]time.Time{{}, planTime.Add(-time.Second), planTime, planTime.Add(time.Second)}).Draw(t, name)
 	}
 	s := watcherState{
-		stopping:   flag("stopping"),
-		unpolled:   flag("unpolled"),
-		polled:     flag("polled"),
-		reported:   flag("reported"),
-		compareAt:  moment("compareAt"),
-		restUntil:  moment("restUntil"),
-		lease:      rapid.SampledFrom([]leaseState{noLease, leaseNew, leaseFollowing, leaseResynced}).Draw(t, "lease"),
-		requested:  flag("requested"),
-		degraded:   flag("degraded"),
-		backlogged: flag("backlogged"),
-		retryAt:    moment("retryAt"),
-		hurryAt:    moment("hurryAt"),
-		keeps:      flag("keeps"),
-		noopAt:     moment("noopAt"),
-		hasIdle:    flag("hasIdle"),
-		idleFrom:   moment("idleFrom"),
-		idleTime:   time.Minute,
+		stopping:      flag("stopping"),
+		unpolled:      flag("unpolled"),
+		polled:        flag("polled"),
+		reported:      flag("reported"),
+		compareAt:     moment("compareAt"),
+		restUntil:     moment("restUntil"),
+		lease:         rapid.SampledFrom([]leaseState{noLease, leaseNew, leaseFollowing, leaseResynced}).Draw(t, "lease"),
+		requested:     flag("requested"),
+		degraded:      flag("degraded"),
+		backlogged:    flag("backlogged"),
+		retryAt:       moment("retryAt"),
+		waiterRetryAt: moment("waiterRetryAt"),
+		mayKeepConn:   flag("mayKeepConn"),
+		noopAt:        moment("noopAt"),
+		hasIdle:       flag("hasIdle"),
+		idleFrom:      moment("idleFrom"),
+		idleTime:      time.Minute,
 	}
 	if s.unpolled || s.polled {
-		s.callers = flag("callers")
+		s.hasWaiters = flag("hasWaiters")
 		s.reopen = flag("reopen")
 		s.urgency = rapid.SampledFrom([]urgency{notUrgent, whenLeased, urgent}).Draw(t, "urgency")
 	}
@@ -101,9 +101,9 @@ func TestWatcherStepProperties(t *testing.T) {
 		case !step.kind.waits():
 		case passed(step.until, planTime):
 			t.Errorf("a wait until %v, which has passed", step.until)
-		case s.callers && step.kind != stepBackOff:
+		case s.hasWaiters && step.kind != stepBackOff:
 			t.Errorf("step %d while clients wait", step.kind)
-		case needsLease && !s.keeps:
+		case needsLease && !s.mayKeepConn:
 			t.Errorf("step %d on a connection that others need", step.kind)
 		case needsLease && hasWork && !step.until.Equal(s.restUntil):
 			t.Errorf("a wait until %v with work to do", step.until)

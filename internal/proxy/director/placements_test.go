@@ -108,7 +108,7 @@ func TestMoveKeepsReleasedRecord(t *testing.T) {
 				t.Errorf("%+v, moved to %q: got %+v", c.record, c.move, got)
 			}
 		}
-		if corrects := other.on(c.record.Key).replaces(byReleased); corrects != c.keeps {
+		if corrects := other.decision(c.record.Key).replaces(byReleased); corrects != c.keeps {
 			t.Errorf("%+v, moved to %q: got a correction for 0.7.0: %t", c.record, c.move, corrects)
 		}
 	}
@@ -119,7 +119,7 @@ func TestRestartAbortsReleasedSwitch(t *testing.T) {
 		ds := newDecisions(t, "")
 		ds.merge([]Decision{releasedRecord("old", placement.Migration{State: placement.Switching})})
 		ds.abortSwitches(node)
-		if got := ds.on(Moved + "ada"); got.Migration.State != want || got.Value != "old" {
+		if got := ds.decision(Moved + "ada"); got.Migration.State != want || got.Value != "old" {
 			t.Errorf("after the restart of %s: got %+v, want %s", node, got, want)
 		}
 	}

@@ -21,7 +21,7 @@ var _ callout.Store = (*Director)(nil)
 
 // Refusal implements callout.Store.
 func (d *Director) Refusal(address string) callout.Record {
-	decision := d.o.Decisions.on(refusing + address)
+	decision := d.o.Decisions.decision(refusing + address)
 	record := callout.Record{Dismissed: decision.Value == dismissed, At: decision.At}
 	if decision.Value != "" && !record.Dismissed {
 		record.Verdict = new(callout.Verdict)
@@ -73,7 +73,7 @@ func (d *Director) DismissRefusal(ctx context.Context, address string) (missing 
 // publish is Decide for a node's own finding. It applies at once, even on a full disk.
 func (d *Director) publish(key, value string) {
 	decision := Decision{Key: key, Value: value, By: d.self, At: time.Now().UTC()}
-	if last := d.o.Decisions.on(key).At; !decision.At.After(last) { // the clock of another node may be ahead
+	if last := d.o.Decisions.decision(key).At; !decision.At.After(last) { // the clock of another node may be ahead
 		decision.At = last.Add(1)
 	}
 	d.o.Decisions.merge([]Decision{decision})

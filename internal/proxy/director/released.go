@@ -82,7 +82,7 @@ func (d *Director) missedSwitches(list []Decision) (missed []placement.Record) {
 			continue
 		}
 		r := decision.asPlacement()
-		if decision.replaces(d.o.Decisions.on(decision.Key)) && !r.Place.SameStorage(d.PlacementOf(r.User).Place) {
+		if decision.replaces(d.o.Decisions.decision(decision.Key)) && !r.Place.SameStorage(d.PlacementOf(r.User).Place) {
 			missed = append(missed, r)
 		}
 	}
