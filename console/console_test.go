@@ -130,7 +130,7 @@ func newSiteOn(t *testing.T, store mailstore.Store, change func(*Options)) *site
 	}}
 	service := &admin.Service{Store: s.store, Names: names, Accounts: auth.NewService(accounts{s.store}, names, hasher), Clients: s.clients}
 	for _, u := range []admin.NewUser{{Name: root, Password: rootPassword, Admin: true}, {Name: ada, Password: adaPassword, Aliases: []string{"lovelace@example.org"}}} {
-		if _, err := service.AddUser(t.Context(), u); err != nil {
+		if _, err := admin.Do(t.Context(), service, u); err != nil {
 			t.Fatal(err)
 		}
 	}

@@ -15,7 +15,8 @@ func TestOffers(t *testing.T) {
 		o.Admin.Sharing = sharing.Watch(o.Admin.Store, zerolog.Nop())
 		t.Cleanup(o.Admin.Sharing.Close)
 	})
-	if err := s.o.Admin.ChangeRights(t.Context(), root, admin.RightsChange{Mailbox: "INBOX", Who: ada, Add: "lr"}); err != nil {
+	share := admin.ChangeRights{User: root, RightsChange: admin.RightsChange{Mailbox: "INBOX", Who: ada, Add: "lr"}}
+	if _, err := admin.Do(t.Context(), s.o.Admin, share); err != nil {
 		t.Fatal(err)
 	}
 	if err := s.o.Admin.Sharing.Refresh(t.Context()); err != nil {

@@ -96,14 +96,18 @@ func TestWhoAndKick(t *testing.T) {
 		t.Fatal(err)
 	}
 	defer control.Close()
-	ended := func(bye string, change func() error) {
+	change := func(o admin.Operation[admin.None]) {
+		t.Helper()
+		if _, err := admin.Do(t.Context(), control.Service, o); err != nil {
+			t.Fatal(err)
+		}
+	}
+	ended := func(bye string, o admin.Operation[admin.None]) {
 		t.Helper()
 		clients := connect()
 		start := time.Now()
-		if err := change(); err != nil {
-			t.Fatal(err)
-		}
-		got, err := control.LoggedOut(t.Context(), demoUser)
+		change(o)
+		got, err := admin.Do(t.Context(), control.Service, admin.CountLoggedOut{User: demoUser})
 		if err != nil || got.Connections != 3 || got.Nodes != 3 || len(got.Unanswered) > 0 {
 			t.Errorf("ended %+v, %v", got, err)
 		}
@@ -112,23 +116,19 @@ func TestWhoAndKick(t *testing.T) {
 		}
 		t.Logf("%s after %v", bye, time.Since(start))
 	}
-	ended("* BYE [EXPIRED]", func() error {
-		passwords[demoUser] = "another"
-		return control.SetPassword(t.Context(), demoUser, "another")
-	})
-	own := passwords[demoUser]
-	app, err := control.AddAppPassword(t.Context(), demoUser, mailbox.AppPassword{Name: "Phone"})
+	const own = "another"
+	ended("* BYE [EXPIRED]", admin.SetPassword{User: demoUser, Password: own})
+	phone := admin.AddAppPassword{User: demoUser, AppPassword: mailbox.AppPassword{Name: "Phone"}}
+	app, err := admin.Do(t.Context(), control.Service, phone)
 	if err != nil {
 		t.Fatal(err)
 	}
-	passwords[demoUser] = strings.ReplaceAll(app, " ", "")
-	ended("* BYE [EXPIRED]", func() error { return control.RevokeAppPassword(t.Context(), demoUser, "Phone") })
+	passwords[demoUser] = strings.ReplaceAll(app.Password, " ", "")
+	ended("* BYE [EXPIRED]", admin.RevokeAppPassword{User: demoUser, Name: "Phone"})
 	passwords[demoUser] = own
-	ended("* BYE [CONTACTADMIN]", func() error { return control.SetDisabled(t.Context(), demoUser, true) })
-	if err := control.SetDisabled(t.Context(), demoUser, false); err != nil {
-		t.Fatal(err)
-	}
-	ended("* BYE [CONTACTADMIN]", func() error { return control.RemoveUser(t.Context(), demoUser) })
+	ended("* BYE [CONTACTADMIN]", admin.SetDisabled{User: demoUser, Disabled: true})
+	change(admin.SetDisabled{User: demoUser, Disabled: false})
+	ended("* BYE [CONTACTADMIN]", admin.RemoveUser{User: demoUser})
 	fmt.Fprint(other, "DONE\r\n")
 	other.until("c OK")
 
@@ -159,15 +159,16 @@ func TestWhoAndKick(t *testing.T) {
 			t.Errorf("%s: %v, %s", args, err, out)
 		}
 	}
-	if _, err := control.RenameUser(t.Context(), demoProber, admin.Renaming{To: "renamed"}); err != nil {
+	rename := admin.RenameUser{User: demoProber, Renaming: admin.Renaming{To: "renamed"}}
+	if _, err := admin.Do(t.Context(), control.Service, rename); err != nil {
 		t.Fatal(err)
 	}
 	other.until("* BYE [EXPIRED] this user has a new name")
 }
 
-// TestLoggedOutWithoutServer: without a server, LoggedOut returns an error of kind Cannot.
+// TestLoggedOutWithoutServer: without a server, CountLoggedOut returns an error of kind Cannot.
 func TestLoggedOutWithoutServer(t *testing.T) {
-	if _, err := (&admin.Service{}).LoggedOut(t.Context(), "alice"); mailbox.KindOf(err) != mailbox.Cannot {
+	if _, err := admin.Do(t.Context(), &admin.Service{}, admin.CountLoggedOut{User: "alice"}); mailbox.KindOf(err) != mailbox.Cannot {
 		t.Error(err)
 	}
 }

@@ -47,7 +47,7 @@ func TestDeadLetters(t *testing.T) {
 		if err := gossip.SendToAddress(memberlist.Address{Addr: n.member.GossipAddress().String()}, []byte("\x01mrubbish")); err != nil {
 			t.Fatal(err)
 		}
-		status, err := n.admin.Cluster(t.Context())
+		status, err := admin.Do(t.Context(), n.admin, admin.GetCluster{})
 		if err != nil {
 			t.Fatal(err)
 		}

@@ -81,7 +81,7 @@ name = "crm"
 url = "http://127.0.0.1:1/"
 secret = "whsec_MDEyMzQ1Njc4OTAxMjM0NTY3ODkwMTIzNDU2Nzg5"
 `))
-	if _, err := s.admin.AddUser(t.Context(), admin.NewUser{Name: "ada", Password: "correct horse"}); err != nil {
+	if _, err := admin.Do(t.Context(), s.admin, admin.NewUser{Name: "ada", Password: "correct horse"}); err != nil {
 		t.Fatal(err)
 	}
 	if err := s.lmtp.Deliver(t.Context(), "ada", "", strings.NewReader("Subject: x\r\n\r\n")); err != nil {

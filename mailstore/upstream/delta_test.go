@@ -14,10 +14,10 @@ import (
 
 	"github.com/starling-mail/starling/e2e/dovecot"
 	"github.com/starling-mail/starling/e2e/testhost"
+	"github.com/starling-mail/starling/internal/proxy/connpool"
 	"github.com/starling-mail/starling/mailbox"
 	"github.com/starling-mail/starling/mailstore/upstream"
 	"github.com/starling-mail/starling/mailstore/upstream/conn"
-	"github.com/starling-mail/starling/mailstore/upstream/pool"
 	"github.com/starling-mail/starling/mailstore/upstream/upstreamtest"
 )
 
@@ -246,25 +246,25 @@ func TestDeltaCounts(t *testing.T) {
 func TestDeltaOfDovecot(t *testing.T) {
 	testhost.NeedReal(t)
 	d := upstreamtest.Dovecot(t, dovecot.Config{})
-	o := pool.DefaultOptions(&conn.Dialer{Addr: d.IMAPS, TLS: &tls.Config{InsecureSkipVerify: true}, Limits: conn.DefaultLimits(), Timeouts: conn.DefaultTimeouts()})
-	s := pool.New(o)
+	o := connpool.DefaultOptions(&conn.Dialer{Addr: d.IMAPS, TLS: &tls.Config{InsecureSkipVerify: true}, Limits: conn.DefaultLimits(), Timeouts: conn.DefaultTimeouts()})
+	s := connpool.NewStandalone(o)
 	defer s.Close()
-	a, err := s.Login(t.Context(), "ada", pool.Login{Auth: conn.SASLPlain("", "ada", "secret")})
+	a, err := s.Login(t.Context(), "ada", connpool.Login{Auth: conn.SASLPlain("", "ada", "secret")})
 	if err != nil {
 		t.Fatal(err)
 	}
 	defer a.Release()
-	get := func(w pool.Want) *pool.Lease {
+	get := func(w connpool.Want) *connpool.Lease {
 		l, err := a.Get(t.Context(), w)
 		if err != nil {
 			t.Fatal(err)
 		}
 		return l
 	}
-	work, look := get(pool.Want{}), get(pool.Want{Watch: true})
+	work, look := get(connpool.Want{}), get(connpool.Want{Watch: true})
 	defer work.Release()
 	defer look.Release()
-	do := func(l *pool.Lease, cmds ...conn.Command) {
+	do := func(l *connpool.Lease, cmds ...conn.Command) {
 		t.Helper()
 		if err := l.Do(t.Context(), cmds...); err != nil {
 			t.Fatal(err)

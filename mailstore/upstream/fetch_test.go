@@ -22,7 +22,6 @@ import (
 	"github.com/starling-mail/starling/mailbox"
 	"github.com/starling-mail/starling/mailstore"
 	"github.com/starling-mail/starling/mailstore/upstream/conn"
-	"github.com/starling-mail/starling/mailstore/upstream/pool"
 	"github.com/starling-mail/starling/message"
 )
 
@@ -39,9 +38,9 @@ var inbox = mailbox.ID{1}
 // readOn returns a reader of ada's INBOX on a server.
 func readOn(t testing.TB, d *conn.Dialer) *reader {
 	t.Helper()
-	s := pool.New(pool.DefaultOptions(d))
+	s := connpool.NewStandalone(connpool.DefaultOptions(d))
 	t.Cleanup(s.Close)
-	a, err := s.Login(t.Context(), "ada", pool.Login{Auth: conn.Password("ada", "secret")})
+	a, err := s.Login(t.Context(), "ada", connpool.Login{Auth: conn.Password("ada", "secret")})
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -50,14 +49,14 @@ func readOn(t testing.TB, d *conn.Dialer) *reader {
 	uv := uint32(7)
 	if d.Connect == nil {
 		sel := conn.Select{Mailbox: "INBOX", ReadOnly: true}
-		if err := a.Run(t.Context(), pool.Want{}, false, func(c *conn.Conn) error { return c.Do(t.Context(), &sel) }); err != nil {
+		if err := a.Run(t.Context(), connpool.Want{}, false, func(c *conn.Conn) error { return c.Do(t.Context(), &sel) }); err != nil {
 			t.Fatal(err)
 		}
 		uv = sel.UIDValidity
 	}
 	p := readTarget{
 		session: connpool.Session{Credential: a.CredentialFor(t.Context(), nil)},
-		want:    pool.Want{Mailbox: "INBOX", UIDValidity: uv, ReadOnly: true},
+		want:    connpool.Want{Mailbox: "INBOX", UIDValidity: uv, ReadOnly: true},
 		noteUse: func(*conn.Conn) {},
 		gone:    func(k mailbox.EventKind) { r.gone = append(r.gone, k) },
 	}
@@ -444,7 +443,7 @@ func TestSlowReaders(t *testing.T) {
 		if err != nil {
 			t.Fatal(err)
 		}
-		slow := pool.DefaultOptions(nil).MaxConnections + 1
+		slow := connpool.DefaultOptions(nil).MaxConnections + 1
 		for range slow + 1 {
 			p.session.Credential.Hold(&idleClient{})
 		}
@@ -456,7 +455,7 @@ func TestSlowReaders(t *testing.T) {
 			defer a.Close()
 		}
 		began := time.Now()
-		err = p.session.Run(t.Context(), pool.Want{}, func(c *conn.Conn) error { return c.Do(t.Context(), &conn.Noop{}) })
+		err = p.session.Run(t.Context(), connpool.Want{}, func(c *conn.Conn) error { return c.Do(t.Context(), &conn.Noop{}) })
 		if waited := time.Since(began); err != nil || waited > time.Second {
 			t.Errorf("after %v: %v", waited, err)
 		}

@@ -9,10 +9,10 @@ import (
 
 	"github.com/emersion/go-imap/v2"
 
+	"github.com/starling-mail/starling/internal/proxy/connpool"
 	"github.com/starling-mail/starling/mailbox"
 	"github.com/starling-mail/starling/mailstore"
 	"github.com/starling-mail/starling/mailstore/upstream/conn"
-	"github.com/starling-mail/starling/mailstore/upstream/pool"
 )
 
 // TestExpungeWithoutUIDPlus checks that Expunge removes only the given messages with \Deleted, and
@@ -155,7 +155,7 @@ func TestWritesAreDoneOnce(t *testing.T) {
 				s.login()
 				box, other := s.lookup("INBOX").ID, s.lookup("Other").ID
 				// The connection was used before, and has the mailbox selected.
-				s.must(s.boxes[box][0].session.Run(ctx, pool.Want{}, func(c *conn.Conn) error { return c.Do(ctx, &conn.Select{Mailbox: "INBOX"}) }))
+				s.must(s.boxes[box][0].session.Run(ctx, connpool.Want{}, func(c *conn.Conn) error { return c.Do(ctx, &conn.Select{Mailbox: "INBOX"}) }))
 				st.set(func() { die = c.command })
 				err := c.do(s, box, other)
 				switch {
@@ -169,7 +169,7 @@ func TestWritesAreDoneOnce(t *testing.T) {
 				}
 				// If the connection dies before the command, the command must be sent on a new
 				// connection.
-				s.must(s.boxes[box][0].session.Run(ctx, pool.Want{}, func(c *conn.Conn) error { return c.Do(ctx, &conn.Select{Mailbox: "INBOX"}) }))
+				s.must(s.boxes[box][0].session.Run(ctx, connpool.Want{}, func(c *conn.Conn) error { return c.Do(ctx, &conn.Select{Mailbox: "INBOX"}) }))
 				st.set(func() { die, sent = "NOOP", 0 })
 				if name == "flags unless changed" {
 					s.boxes[box][0].Line = 0

@@ -1,3 +1,5 @@
+//lint:file-ignore SA1019 These deprecated names stand for other deprecated names.
+
 package upstream
 
 import (
@@ -8,19 +10,23 @@ import (
 
 // Earlier names of types in package pool.
 //
-// Deprecated: Use the types of package pool.
+// Deprecated: A [Store] manages its own connections.
 type (
 	Account = pool.Account
 	Lease   = pool.Lease
 	Login   = pool.Login
-	Options = pool.Options
 	Server  = pool.Server
 	Want    = pool.Want
 )
 
+// Options is the old name of pool.Options.
+//
+// Deprecated: Use pool.Options.
+type Options = pool.Options
+
 // ErrWatchers means that a watcher gets no connection, because the limit of watchers is reached.
 //
-// Deprecated: Use pool.ErrWatchers.
+// Deprecated: A [Store] manages its own connections.
 var ErrWatchers = pool.ErrWatchers
 
 // EndSession is the old name of EndLogin.
@@ -30,7 +36,7 @@ func (s *Store) EndSession(account mailbox.AccountID) { s.EndLogin(account) }
 
 // New returns a Server.
 //
-// Deprecated: Use pool.New.
+// Deprecated: A [Store] manages its own connections.
 func New(o Options) *Server { return pool.New(o) }
 
 // DefaultOptions returns options for a server that has the same operator as this node.

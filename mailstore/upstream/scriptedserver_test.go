@@ -15,18 +15,17 @@ import (
 	"github.com/starling-mail/starling/internal/proxy/connpool"
 	"github.com/starling-mail/starling/internal/testsupport/testwait"
 	"github.com/starling-mail/starling/mailstore/upstream/conn"
-	"github.com/starling-mail/starling/mailstore/upstream/pool"
 )
 
 // A scriptedServer answers as a test specifies. Commands without an answer from
 // reply get OK.
 type scriptedServer struct {
 	t      *testing.T
-	o      pool.Options
+	o      connpool.Options
 	caps   string
 	reply  func(command string) string // "" or an answer, with "$" for the tag; a final NUL hangs up
 	server *server
-	user   *pool.Account
+	user   *connpool.Account
 	// These are created when they are needed.
 	store   *Store
 	session *session
@@ -47,12 +46,12 @@ type scriptedServer struct {
 
 func newScriptedServer(t *testing.T, change func(*scriptedServer)) *scriptedServer {
 	s := &scriptedServer{t: t, caps: "IDLE", idles: map[*imaptest.Conn]string{}}
-	s.o = pool.DefaultOptions(s.dialer())
+	s.o = connpool.DefaultOptions(s.dialer())
 	if change != nil {
 		change(s)
 	}
 	s.server = &server{Server: connpool.New(s.o), o: ServerOptions{Options: s.o}}
-	a, err := s.server.Login(t.Context(), "ada", pool.Login{Auth: conn.PasswordLogin("ada", "secret")})
+	a, err := s.server.Login(t.Context(), "ada", connpool.Login{Auth: conn.PasswordLogin("ada", "secret")})
 	if err != nil {
 		t.Fatal(err)
 	}

@@ -33,6 +33,8 @@ type Peers interface {
 }
 
 // Options configure a Table. Durations and limits of 0 have the default value.
+//
+// Deprecated: The store for backends holds its own election, and needs only [Peers].
 type Options struct {
 	Peers Peers
 	// Takeover is how long a node may be silent before others take over its mailboxes. Default 1 s.
@@ -61,6 +63,8 @@ type Options struct {
 
 // A Table records which nodes watch which mailboxes, and elects the leaders. Any number of
 // goroutines may use it.
+//
+// Deprecated: The store for backends holds its own election, and needs only [Peers].
 type Table struct {
 	o        Options
 	instance uint64 // distinguishes this process from earlier ones with the same name
@@ -108,6 +112,8 @@ const (
 )
 
 // New returns a Table that follows o.Peers until Close.
+//
+// Deprecated: The store for backends holds its own election, and needs only [Peers].
 func New(o Options) *Table {
 	o.Takeover = cmp.Or(o.Takeover, defaults.ProxyTakeover)
 	o.Retry = cmp.Or(o.Retry, 10*time.Second)
