@@ -44,11 +44,6 @@ Exit codes: 0 no faults; 3 faults found; 2 wrong usage.`,
 	}
 }
 
-func exists(path string) bool {
-	_, err := os.Stat(path)
-	return err == nil
-}
-
 // checkAsService runs the check again as the user of the service, if root runs it. Root has found
 // no faults, so there can only be files that this user may not read or write. done reports whether
 // the check has run.
