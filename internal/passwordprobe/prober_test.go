@@ -188,6 +188,29 @@ func TestOnlyUntestedClassesPassAtTheLimit(t *testing.T) {
 	})
 }
 
+// TestProofExpiresAtTheLimit: a repaired service must not stay locked because no probe may be sent.
+func TestProofExpiresAtTheLimit(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		s := &service{accepts: true}
+		login := Login{Class: "error page"}
+		s.want(t, login, ErrUnchecked, 1)
+		expiry := time.Now().Add(Interval)
+
+		s.accepts = false
+		time.Sleep(Interval / 2)
+		for i := range maxFailures {
+			s.want(t, Login{Class: fmt.Sprint(i)}, nil, i+2)
+		}
+		time.Sleep(time.Until(expiry) - time.Second)
+		s.want(t, login, ErrUnchecked, 1+maxFailures)
+		time.Sleep(time.Second)
+		s.want(t, login, nil, 1+maxFailures)
+		if got := s.Report(); !got.Skipped || got.Unchecked != nil {
+			t.Errorf("got the report %+v, want only a skipped probe", got)
+		}
+	})
+}
+
 // TestHealthyService: in any traffic, all logins stand, and fail2ban never sees five refusals.
 func TestHealthyService(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
