@@ -11,7 +11,7 @@ import (
 	"github.com/starling-mail/starling/internal/base/filelock"
 )
 
-// A Folder is a Store in a folder. All nodes that share a certificate need access to it.
+// A Folder is a Store in a directory. All nodes that share a certificate need access to it.
 type Folder string
 
 func (f Folder) file() string { return filepath.Join(string(f), "acme.json") }

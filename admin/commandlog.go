@@ -69,7 +69,7 @@ func CallerContext(ctx context.Context, c net.Conn) context.Context {
 // A caller is the process at the other end of a connection to the control socket.
 type caller struct {
 	known bool
-	uid   uint32 // of the process; a subcommand that root runs continues as the owner of the data folder
+	uid   uint32 // of the process; a subcommand that root runs continues as the owner of the data directory
 	// login is the uid of the user who logged in to the machine. It stays the same after sudo.
 	// noLogin means that the user is unknown.
 	login uint32

@@ -37,7 +37,7 @@ func (o StoreFormat) do(ctx context.Context, s *Service) (int, error) {
 	return store.Format(ctx, o.To)
 }
 
-// BackUp adds a backup to a folder on the server's machine, see mailstore.Backuper. The folder is
+// BackUp adds a backup to a directory on the server's machine, see mailstore.Backuper. The directory is
 // given by an absolute path. A running server of the first released version knows only CopyStore.
 type BackUp struct {
 	Folder string `json:"folder" log:"name"`
@@ -51,7 +51,7 @@ func (o BackUp) do(ctx context.Context, s *Service) (mailstore.Backup, error) {
 	return s.Store.BackUp(ctx, o.Folder, o.Keep)
 }
 
-// CopyStore copies the whole store into an empty folder on the server's machine.
+// CopyStore copies the whole store into an empty directory on the server's machine.
 type CopyStore struct {
 	Folder string `json:"folder"`
 }
@@ -67,7 +67,7 @@ func (o CopyStore) do(ctx context.Context, s *Service) (None, error) {
 	return None{}, b.Backup(ctx, o.Folder)
 }
 
-// BackupChecked records for the metrics whether the backups in a folder are damaged.
+// BackupChecked records for the metrics whether the backups in a directory are damaged.
 type BackupChecked struct {
 	Folder  string `json:"folder" log:"name"`
 	Damaged bool   `json:"damaged"`

@@ -416,7 +416,7 @@ func (s *Service) Message(ctx context.Context, boxID string, uid imap.UID) (io.R
 }
 
 // BackUp carries out the operation BackUp. A running server of the first released version copies
-// the whole store to an empty folder. Then the result is zero.
+// the whole store to an empty directory. Then the result is zero.
 func (s *Service) BackUp(ctx context.Context, folder string, keep int) (mailstore.Backup, error) {
 	done, err := Do(ctx, s, BackUp{folder, keep})
 	if errors.Is(err, errOtherVersion) {

@@ -1,5 +1,5 @@
 // Package blob stores message bodies that are too large for the database. Each blob is written once
-// as a whole, then read in ranges until it is deleted. The back ends of mailstore record which
+// as a whole, then read in ranges until it is deleted. The mail stores record which
 // message a blob belongs to.
 package blob
 

@@ -36,7 +36,7 @@ type view struct {
 	Data   any
 }
 
-// parsePages returns a template for each file in the folder pages. Each of them contains
+// parsePages returns a template for each file in the directory pages. Each of them contains
 // layout.html, which all pages share.
 func parsePages() (map[string]*template.Template, error) {
 	list, err := fs.Glob(files, "pages/*.html")

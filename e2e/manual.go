@@ -11,7 +11,7 @@ import (
 	"github.com/starling-mail/starling/internal/testsupport/docstest"
 )
 
-// PublicFolder returns a temporary folder that Dovecot's system users can enter, unlike t.TempDir.
+// PublicFolder returns a temporary directory that Dovecot's system users can enter, unlike t.TempDir.
 func PublicFolder(t *testing.T) string {
 	dir, err := os.MkdirTemp("", "snippet")
 	Must(t, err)

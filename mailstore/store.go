@@ -1,7 +1,7 @@
-// Package mailstore is the contract between Starling and the back ends that store mail. A store
+// Package mailstore is the contract between Starling and its mail stores. A store
 // assigns a ModSeq to each change of a mailbox, inside the transaction of the change. This gives
 // the changes of a mailbox their order. In the same transaction the store writes the event to its
-// feed and updates the quota usage. Every back end passes the test suite in package storetest.
+// feed and updates the quota usage. Every store passes the test suite in package storetest.
 //
 // Rules for every method:
 //

@@ -10,7 +10,7 @@ import (
 	"testing"
 )
 
-// TestCorpus reads all mails in the folder that the environment variable STARLING_CORPUS names.
+// TestCorpus reads all mails in the directory that the environment variable STARLING_CORPUS names.
 // Each mail, even a malformed one, must have a well-formed structure that agrees with its sections,
 // and its text can be read and searched.
 func TestCorpus(t *testing.T) {

@@ -12,7 +12,7 @@ import (
 	"time"
 )
 
-// writeArchive writes all files to a compressed archive, whose only folder can be unpacked to
+// writeArchive writes all files to a compressed archive, whose only directory can be unpacked to
 // /usr/local.
 func (r *release) writeArchive(tree, arch string) (string, error) {
 	name := "starling-" + r.version + "-linux-" + arch
@@ -20,7 +20,7 @@ func (r *release) writeArchive(tree, arch string) (string, error) {
 	return file, r.compress(file, tree, name)
 }
 
-// compress writes a folder to a compressed archive, in which it has the given name.
+// compress writes a directory to a compressed archive, in which it has the given name.
 func (r *release) compress(file, folder, name string) (err error) {
 	f, err := os.Create(file)
 	if err != nil {
@@ -35,7 +35,7 @@ func (r *release) compress(file, folder, name string) (err error) {
 	return errors.Join(archive.Close(), compressed.Close())
 }
 
-// addTree adds a folder to an archive, with the given name. All files belong to root and get the
+// addTree adds a directory to an archive, with the given name. All files belong to root and get the
 // given date.
 func addTree(archive *tar.Writer, folder, name string, date time.Time) error {
 	return filepath.WalkDir(folder, func(file string, d fs.DirEntry, err error) error {

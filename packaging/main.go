@@ -34,7 +34,7 @@ type release struct {
 	ldflags     string
 	onlyDebian  bool
 	date        time.Time // of all files in packages
-	source, out string    // folders
+	source, out string    // directories
 	program     string    // empty: build one for each architecture
 }
 

@@ -12,7 +12,7 @@ import (
 	"strings"
 )
 
-// fill writes all files of Starling to a folder that has the structure of /usr. The program here
+// fill writes all files of Starling to a directory that has the structure of /usr. The program here
 // runs on this machine.
 func (r *release) fill(tree, here, arch string) error {
 	program := filepath.Join(tree, "bin", "imapd")
@@ -52,7 +52,7 @@ func (r *release) fill(tree, here, arch string) error {
 		"CHANGELOG.md":                    "share/doc/starling/CHANGELOG.md",
 		"packaging/prometheus/alerts.yml": "share/doc/starling/packaging/prometheus/alerts.yml",
 
-		// Not the whole folder, in which a trial leaves secrets.
+		// Not the whole directory, in which a trial leaves secrets.
 		"packaging/compose/compose.yaml": "share/doc/starling/packaging/compose/compose.yaml",
 		"packaging/compose/haproxy.cfg":  "share/doc/starling/packaging/compose/haproxy.cfg",
 
@@ -81,7 +81,7 @@ func (r *release) fill(tree, here, arch string) error {
 	return r.normalize(tree)
 }
 
-// writeManual writes compressed manual pages to a folder.
+// writeManual writes compressed manual pages to a directory.
 func writeManual(folder, here string) error {
 	if out, err := exec.Command(here, "man", folder).CombinedOutput(); err != nil {
 		return fmt.Errorf("imapd man: %w\n%s", err, out)
@@ -112,7 +112,7 @@ func writeManual(folder, here string) error {
 	return nil
 }
 
-// write writes a file, and creates its folder.
+// write writes a file, and creates its directory.
 func write(file string, data []byte) error {
 	if err := os.MkdirAll(filepath.Dir(file), 0o755); err != nil {
 		return err

@@ -98,7 +98,7 @@ func isDboxFile(head []byte) bool {
 	return bytes.HasPrefix(line, []byte("2 ")) && bytes.HasPrefix(rest, []byte("\x01\x02"))
 }
 
-// isDbox reports whether a folder has the messages of a dbox, in one of its forms: a file for each
+// isDbox reports whether a directory has the messages of a dbox, in one of its forms: a file for each
 // message, or files with many messages and an index of them.
 func isDbox(path string) bool {
 	if _, err := os.Stat(filepath.Join(path, "dovecot.map.index")); err == nil {

@@ -13,7 +13,7 @@ func TestForeignMail(t *testing.T) {
 	const message = "2 M1e C5e130000\n\x01\x02N          000000000000000d\nSubject: x\n\n\n\x01\x03\n"
 	for _, c := range []struct {
 		path, content string
-		source        string // below the folder
+		source        string // below the directory
 		want          string
 	}{
 		{"mail.MSG", ole, "mail.MSG", "msgconvert"},

@@ -6,7 +6,7 @@ import (
 	"testing"
 )
 
-// TestHomeFolder imports a folder that contains a Maildir++, for example a copy of a home folder.
+// TestHomeFolder imports a directory that contains a Maildir++, for example a copy of a home directory.
 // The names of Maildir++ folders begin with a dot, but they must not be skipped as hidden files.
 func TestHomeFolder(t *testing.T) {
 	got, report, warnings := imported(t, map[string]string{

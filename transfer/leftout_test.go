@@ -11,13 +11,13 @@ import (
 	"github.com/google/go-cmp/cmp"
 )
 
-// TestLeftOutMail checks that the import names each file and folder with mail in places where mail
+// TestLeftOutMail checks that the import names each file and directory with mail in places where mail
 // programs do not show it.
 func TestLeftOutMail(t *testing.T) {
 	mbox, message := mboxLine1+emlText+"1\n\nx\n", "From: a@example.org\nSubject: 2\n\nx\n"
 	for _, c := range []struct {
 		path, content string
-		named         string // the file or folder in the warning; "": the mail is imported
+		named         string // the file or directory in the warning; "": the mail is imported
 	}{
 		{"mbox-of-mutt", mbox, ""},
 		{"letter.eml", message, "letter.eml"},
@@ -51,7 +51,7 @@ func TestLeftOutMail(t *testing.T) {
 	}
 }
 
-// TestLeftOutOthers checks the report about files and folders without mail. They do not make an
+// TestLeftOutOthers checks the report about files and directories without mail. They do not make an
 // import incomplete.
 func TestLeftOutOthers(t *testing.T) {
 	files := map[string]string{
@@ -88,7 +88,7 @@ func TestLeftOutOthers(t *testing.T) {
 	}
 }
 
-// reportOf imports a folder into an empty store.
+// reportOf imports a directory into an empty store.
 func reportOf(t *testing.T, folder string) (report Report, warnings []string) {
 	t.Helper()
 	source, err := Open(t.Context(), folder, Options{})

@@ -23,7 +23,7 @@ import (
 // A messageFile is a file with a single message: .eml, or .emlx of Apple Mail.
 type messageFile struct {
 	path string
-	name string // path below the folder of the mailbox
+	name string // path below the directory of the mailbox
 	size int64
 }
 

@@ -23,7 +23,7 @@ type Count struct {
 	// Doubts is the number of problems because of which messages may be missing, split or merged.
 	// There was a warning for each.
 	Doubts int
-	// LeftOut lists the files and folders without mail that were not imported.
+	// LeftOut lists the files and directories without mail that were not imported.
 	LeftOut []LeftOut
 }
 

@@ -186,7 +186,7 @@ func (b *memBox) add(uid imap.UID, body string, received time.Time, flags ...ima
 	b.Counts.Size += int64(len(body))
 }
 
-// importFrom imports the mail at path. folder is the folder of the journal.
+// importFrom imports the mail at path. folder is the directory of the journal.
 func importFrom(t *testing.T, s *memStore, folder, path string, o Options) (Result, []string, error) {
 	t.Helper()
 	source, err := Open(t.Context(), path, o)

@@ -12,7 +12,7 @@ import (
 	"github.com/google/go-cmp/cmp"
 )
 
-// imported creates a folder with these files and imports it. It returns "mailbox flags subject
+// imported creates a directory with these files and imports it. It returns "mailbox flags subject
 // date" for each message, the counts of all folders, and the warnings.
 func imported(t *testing.T, files map[string]string, o Options) (messages []string, report Report, warnings []string) {
 	t.Helper()

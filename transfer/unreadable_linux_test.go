@@ -11,7 +11,7 @@ import (
 	"testing"
 )
 
-// TestUnreadable checks that unreadable files and folders are named, and that all other mail is
+// TestUnreadable checks that unreadable files and directories are named, and that all other mail is
 // imported.
 func TestUnreadable(t *testing.T) {
 	folder := t.TempDir()
@@ -25,7 +25,7 @@ func TestUnreadable(t *testing.T) {
 		if err := os.Chmod(path, 0); err != nil {
 			t.Fatal(err)
 		}
-		t.Cleanup(func() { // so that the folder can be removed
+		t.Cleanup(func() { // so that the directory can be removed
 			if err := os.Chmod(path, 0o700); err != nil {
 				t.Error(err)
 			}
@@ -46,7 +46,7 @@ func TestUnreadable(t *testing.T) {
 	}
 }
 
-// becomeNobody takes root's right to read all files from the current test, and gives it the folder.
+// becomeNobody takes root's right to read all files from the current test, and gives it the directory.
 func becomeNobody(t *testing.T, folder string) {
 	const nobody = 65534
 	err := filepath.WalkDir(folder, func(path string, _ fs.DirEntry, err error) error {
@@ -62,7 +62,7 @@ func becomeNobody(t *testing.T, folder string) {
 	if err := syscall.Setfsuid(nobody); err != nil {
 		t.Fatal(err)
 	}
-	t.Cleanup(func() { // before the removal of the folder
+	t.Cleanup(func() { // before the removal of the directory
 		if err := syscall.Setfsuid(0); err != nil {
 			t.Error(err)
 		}

@@ -10,7 +10,7 @@ import (
 	"github.com/starling-mail/starling/internal/base/atomicfile"
 )
 
-// Files is the file system of a Store. Names are paths relative to the Store's folder, separated by
+// Files is the file system of a Store. Names are paths relative to the Store's directory, separated by
 // slashes. Tests implement Files to simulate faults.
 type Files interface {
 	Mkdir(name string) error
@@ -18,7 +18,7 @@ type Files interface {
 	Open(name string) (File, error)   // for reading
 	Rename(from, to string) error
 	Remove(name string) error
-	SyncDir(name string) error // makes a folder's entries durable
+	SyncDir(name string) error // makes a directory's entries durable
 	ReadDir(name string) ([]fs.DirEntry, error)
 }
 
@@ -31,13 +31,13 @@ type File interface {
 	Size() (int64, error)
 }
 
-// OS returns the Files of a folder on disk. It creates the folder if necessary, with access only
+// OS returns the Files of a directory on disk. It creates the directory if necessary, with access only
 // for the user of this process.
 func OS(folder string) (Files, error) {
 	if err := os.MkdirAll(folder, 0o700); err != nil {
 		return nil, err
 	}
-	// Sync the parent folder, so that the new folder survives a power loss.
+	// Sync the parent directory, so that the new directory survives a power loss.
 	if err := osFiles(filepath.Dir(folder)).SyncDir("."); err != nil {
 		return nil, err
 	}

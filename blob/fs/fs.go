@@ -1,5 +1,5 @@
-// Package fs stores blobs as files named ab/cdef..., in 256 folders. It writes each blob under a
-// temporary name, syncs and renames it, then syncs its folder.
+// Package fs stores blobs as files named ab/cdef..., in 256 directories. It writes each blob under a
+// temporary name, syncs and renames it, then syncs its directory.
 package fs
 
 import (
@@ -21,17 +21,17 @@ import (
 	"github.com/starling-mail/starling/mailbox"
 )
 
-// A Store stores blobs as files in one folder. Only Stores may use this folder.
+// A Store stores blobs as files in one directory. Only Stores may use this directory.
 type Store struct {
 	files Files
 	node  string // empty if the files are not shared
 
 	mu     sync.Mutex
-	shards map[string]bool // folders that are known to be durable
+	shards map[string]bool // directories that are known to be durable
 }
 
 const (
-	// incoming is the folder of incomplete blobs. Their names end in @ and the name of their node.
+	// incoming is the directory of incomplete blobs. Their names end in @ and the name of their node.
 	incoming = "incoming"
 	// abandoned is the time without a write after which an incomplete blob has no writer any more.
 	abandoned = 24 * time.Hour
@@ -39,7 +39,7 @@ const (
 )
 
 // Open returns the Store in the given Files, usually OS(folder). It removes incomplete blobs of
-// earlier processes, so no other Store may use the folder.
+// earlier processes, so no other Store may use the directory.
 func Open(files Files) (*Store, error) { return OpenShared(files, "") }
 
 // OpenShared is like Open, but several nodes may use the same files. Each node must have a
@@ -67,12 +67,12 @@ func OpenShared(files Files, node string) (*Store, error) {
 		}
 	}
 	if node != "" {
-		files.Remove(incoming + "-" + node) // the node's folder in earlier versions, if it is empty
+		files.Remove(incoming + "-" + node) // the node's directory in earlier versions, if it is empty
 	}
 	return s, nil
 }
 
-// folder creates a folder durably, unless it is known to exist.
+// folder creates a directory durably, unless it is known to exist.
 func (s *Store) folder(name string) error {
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -89,7 +89,7 @@ func (s *Store) folder(name string) error {
 	return nil
 }
 
-// paths returns the names of a blob's folder and file.
+// paths returns the names of a blob's directory and file.
 func paths(id blob.ID) (dir, file string) {
 	name := id.String()
 	return name[:2], path.Join(name[:2], name[2:])
@@ -195,7 +195,7 @@ func disconnected(err error) bool {
 	return false
 }
 
-// Delete implements blob.Store. It does not sync the folder, so after a power loss the blob may
+// Delete implements blob.Store. It does not sync the directory, so after a power loss the blob may
 // exist again. The mail store then finds it when it searches for blobs without a message.
 func (s *Store) Delete(_ context.Context, id blob.ID) error {
 	_, file := paths(id)
@@ -247,7 +247,7 @@ func (s *Store) List(ctx context.Context) iter.Seq2[blob.Info, error] {
 	}
 }
 
-// listShards returns the names of the existing folders for blobs.
+// listShards returns the names of the existing directories for blobs.
 func (s *Store) listShards() ([]string, error) {
 	entries, err := s.files.ReadDir(".")
 	if err != nil && !errors.Is(err, fs.ErrNotExist) {
@@ -262,7 +262,7 @@ func (s *Store) listShards() ([]string, error) {
 	return names, s.checkDistinct(names)
 }
 
-// checkDistinct returns an error if links or mounts make one folder of two. Each of its files would
+// checkDistinct returns an error if links or mounts make one directory of two. Each of its files would
 // be listed under a second ID that no message has, and be deleted for that reason.
 func (s *Store) checkDistinct(shards []string) error {
 	var seen []fs.FileInfo
@@ -272,7 +272,7 @@ func (s *Store) checkDistinct(shards []string) error {
 		if isTemporary {
 			return err
 		}
-		if err != nil { // Files need not open folders, and ReadDir reports lasting faults
+		if err != nil { // Files need not open directories, and ReadDir reports lasting faults
 			continue
 		}
 		for _, other := range seen {
@@ -293,7 +293,7 @@ func failure(op string, err error) error {
 	switch {
 	case err == nil:
 		return nil
-	case errors.Is(err, fs.ErrNotExist) && op == opOpen: // otherwise a folder is missing, perhaps a whole disk
+	case errors.Is(err, fs.ErrNotExist) && op == opOpen: // otherwise a directory is missing, perhaps a whole disk
 		kind = mailbox.NonExistent
 	case errors.Is(err, syscall.ENOSPC), errors.Is(err, syscall.EDQUOT):
 		kind, text = mailbox.Unavailable, "the disk is full"

@@ -230,7 +230,7 @@ func TestParseID(t *testing.T) {
 	}
 }
 
-// TestNodesComeAndGo: nodes leave no folder of their own, and no incomplete blob for ever.
+// TestNodesComeAndGo: nodes leave no directory of their own, and no incomplete blob for ever.
 func TestNodesComeAndGo(t *testing.T) {
 	dir := t.TempDir()
 	files, err := fs.OS(dir)
@@ -338,7 +338,8 @@ type failingOpen struct {
 
 func (f failingOpen) Open(string) (fs.File, error) { return nil, f.err }
 
-// Files need not open folders. But a temporary failure must not skip the comparison of the folders.
+// Files need not open directories. But a temporary failure must not skip the comparison of the
+// directories.
 func TestListWithoutOpeningFolders(t *testing.T) {
 	dir := t.TempDir()
 	put(t, open(t, dir), []byte("text"))

@@ -14,7 +14,7 @@ import (
 
 var plant = flag.Bool("plant", false, "run the simulation with each of the planted faults (TestPlantedFaults)")
 
-// root is the module's folder.
+// root is the module's directory.
 const root = "../.."
 
 // TestPlantedFaults shows that the simulation finds the faults for which it was built. Each patch

@@ -10,7 +10,7 @@ import (
 	"github.com/starling-mail/starling/internal/certificates"
 )
 
-// TestCheckConfigFiles: check-config reports the files and folders with which serve does not start.
+// TestCheckConfigFiles: check-config reports the files and directories with which serve does not start.
 func TestCheckConfigFiles(t *testing.T) {
 	dir, file := folder(t, "")
 	template := filepath.Join(dir, "warning.txt")
@@ -32,7 +32,7 @@ func TestCheckConfigFiles(t *testing.T) {
 	}
 }
 
-// TestCheckConfigAsService: root can read all files, but the owner of the data folder cannot.
+// TestCheckConfigAsService: root can read all files, but the owner of the data directory cannot.
 func TestCheckConfigAsService(t *testing.T) {
 	if os.Geteuid() != 0 {
 		t.Skip("only root can become another user")

@@ -7,7 +7,7 @@ import (
 	"github.com/starling-mail/starling/mailbox"
 )
 
-// TestPermissionHint: the hint appears only for errors about the data folder.
+// TestPermissionHint: the hint appears only for errors about the data directory.
 func TestPermissionHint(t *testing.T) {
 	const hint = "\nRun imapd as root, or as the server's user, who needs access to /srv/mail"
 	for _, c := range []struct {
@@ -16,7 +16,7 @@ func TestPermissionHint(t *testing.T) {
 		want          string
 	}{
 		{"/srv/mail", "/srv/mail/lock", fs.ErrPermission, hint},
-		{"/srv/mail", "/srv", fs.ErrPermission, hint}, // the folder cannot be created
+		{"/srv/mail", "/srv", fs.ErrPermission, hint}, // the directory cannot be created
 		{"/srv/mail", "/srv/mail/lock", fs.ErrNotExist, ""},
 		{"/srv/mail", "/etc/imapd/canary", fs.ErrPermission, ""},
 		{"", "/etc/imapd/config.toml", fs.ErrPermission, ""},

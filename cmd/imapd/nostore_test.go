@@ -27,7 +27,8 @@ var (
 	emptyStore = outcome{0, missingStoreNote} // scripts may rely on the exit code of earlier releases
 )
 
-// proxyCommands has the outcome of each command on a proxy without a store. DIR is the test's folder.
+// proxyCommands has the outcome of each command on a proxy without a store. DIR is the test's
+// directory.
 var proxyCommands = []struct {
 	line             string
 	running, stopped outcome
@@ -180,8 +181,8 @@ func TestCommandsOnProxy(t *testing.T) {
 	}
 }
 
-// proxyFolder starts a backend with the user ada. It returns the folder and the configuration of a proxy
-// for it, with the files that proxyCommands read.
+// proxyFolder starts a backend with the user ada. It returns the directory and the configuration of
+// a proxy for it, with the files that proxyCommands read.
 func proxyFolder(t *testing.T) (dir, file string) {
 	t.Helper()
 	backend := freeAddr(t)

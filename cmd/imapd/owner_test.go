@@ -16,7 +16,7 @@ import (
 const nobody = 65534
 
 // TestRootBecomesOwner checks that files created by root's subcommands belong to the owner of the
-// data folder, and that the subcommands can still read files of root.
+// data directory, and that the subcommands can still read files of root.
 func TestRootBecomesOwner(t *testing.T) {
 	if os.Geteuid() != 0 {
 		t.Skip("only root can become another user")
@@ -71,7 +71,7 @@ func TestRootBecomesOwner(t *testing.T) {
 	}
 }
 
-// copyProgram copies the program imapd, which testscript provides, into a folder where every user
+// copyProgram copies the program imapd, which testscript provides, into a directory where every user
 // may run it. It returns the path of the copy.
 func copyProgram(t *testing.T, folder string) string {
 	t.Helper()
@@ -91,7 +91,7 @@ func copyProgram(t *testing.T, folder string) string {
 }
 
 // TestRootWithoutCapabilities runs a subcommand as root without capabilities, as in some
-// containers. This root cannot become the owner of the data folder, but may write there. So the
+// containers. This root cannot become the owner of the data directory, but may write there. So the
 // subcommand must succeed as root.
 func TestRootWithoutCapabilities(t *testing.T) {
 	if os.Geteuid() != 0 {
@@ -117,8 +117,8 @@ func TestRootWithoutCapabilities(t *testing.T) {
 		t.Errorf("%v\n%s", err, out)
 	}
 
-	// Without capabilities, root cannot write to a read-only data folder. The error must name the
-	// folder.
+	// Without capabilities, root cannot write to a read-only data directory. The error must name the
+	// directory.
 	if err := os.Chmod(data, 0o555); err != nil {
 		t.Fatal(err)
 	}

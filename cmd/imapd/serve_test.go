@@ -117,7 +117,7 @@ func tryImapd(input string, args ...string) (code int, output string) {
 	return code, out.String()
 }
 
-// folder returns a new folder with a configuration file. The file contains testConfig, followed by
+// folder returns a new directory with a configuration file. The file contains testConfig, followed by
 // the text in more.
 func folder(t *testing.T, more string) (dir, file string) {
 	t.Helper()
@@ -242,7 +242,7 @@ func TestStartAfterKill(t *testing.T) {
 	p.stop()
 }
 
-// TestSecondServer: a second server on the same data folder fails with a clear error, and does not
+// TestSecondServer: a second server on the same data directory fails with a clear error, and does not
 // disturb the first.
 func TestSecondServer(t *testing.T) {
 	_, file := folder(t, "")
@@ -278,7 +278,7 @@ func TestAddressInUse(t *testing.T) {
 }
 
 // TestCommandsAtOnce: subcommands and a server start at the same time. All must succeed, whichever
-// process locks the data folder first.
+// process locks the data directory first.
 func TestCommandsAtOnce(t *testing.T) {
 	_, file := folder(t, "")
 	var all sync.WaitGroup

@@ -15,7 +15,7 @@ func TestSetup(t *testing.T) {
 	file, data := filepath.Join(dir, "etc", "config.toml"), filepath.Join(dir, "data")
 	setup := func(args ...string) (string, error) {
 		cmd := exec.Command("imapd", append([]string{"setup", "-c", file, "--data", "data"}, args...)...)
-		cmd.Dir = dir // --data begins here, not in the folder of the configuration
+		cmd.Dir = dir // --data begins here, not in the directory of the configuration
 		out, err := cmd.CombinedOutput()
 		return string(out), err
 	}
@@ -43,7 +43,7 @@ func TestSetup(t *testing.T) {
 		}
 	}
 
-	// The certificate and the folder for Postfix are among the remaining steps. There are no other
+	// The certificate and the directory for Postfix are among the remaining steps. There are no other
 	// faults.
 	faults := func() string {
 		out, err := exec.Command("imapd", "check-config", "-c", file).Output()

@@ -1,5 +1,5 @@
 // Demo runs three nodes of Starling, each as a process, with a PostgreSQL server in a temporary
-// folder, and a probe. `make demo-postgres` calls it. `imapd demo` does the same in one process,
+// directory, and a probe. `make demo-postgres` calls it. `imapd demo` does the same in one process,
 // without PostgreSQL.
 package main
 

@@ -39,7 +39,7 @@ type configuration struct {
 	Extra                 string // further settings
 }
 
-// conf is the configuration of a Dovecot 2.3 that uses only its own folder. It is made for many
+// conf is the configuration of a Dovecot 2.3 that uses only its own directory. It is made for many
 // clients: each login process serves many connections. Without NoSync, every write is flushed to
 // the disk (mail_fsync).
 var conf = parseConf(`

@@ -8,7 +8,7 @@ func (c configuration) Driver() string {
 	return driver
 }
 
-// HomeFolder returns the name of the folder in the Location, which is in the user's home.
+// HomeFolder returns the name of the directory in the Location, which is in the user's home.
 func (c configuration) HomeFolder() string {
 	_, folder, _ := strings.Cut(c.Location, ":~/")
 	return folder

@@ -1,7 +1,7 @@
 // Package dovecot starts Debian's Dovecot on free loopback ports, with its own configuration, users
-// and mail in a temporary folder. It does not affect any other Dovecot on the machine.
+// and mail in a temporary directory. It does not affect any other Dovecot on the machine.
 //
-// With STARLING_DOVECOT_ROOT=FOLDER it uses the Dovecot of the system in this folder, as root.
+// With STARLING_DOVECOT_ROOT=FOLDER it uses the Dovecot of the system in this directory, as root.
 package dovecot
 
 import (
@@ -59,7 +59,7 @@ type Config struct {
 	// that is deleted and created again has the same directory, and a process that has still selected
 	// the old mailbox corrupts the index of the new one.
 	IndexLayout bool
-	// Folder has the mail. Several servers can share it. "": a folder of its own.
+	// Folder has the mail. Several servers can share it. "": a directory of its own.
 	Folder string
 	// Log is a file for messages about logins and logouts. "": none.
 	Log string
@@ -257,13 +257,13 @@ func (s *Server) Doveadm(ctx context.Context, stdin string, args ...string) (str
 // DoveadmCommand returns the beginning of a command line that runs doveadm for this server.
 func (s *Server) DoveadmCommand() []string { return Command("/usr/bin/doveadm", "-c", s.file) }
 
-// Folder returns the folder with the mail of all users.
+// Folder returns the directory with the mail of all users.
 func (s *Server) Folder() string { return s.folder }
 
 // Mail returns the path of a user's Maildir.
 func (s *Server) Mail(name string) string { return filepath.Join(s.folder, name, "Maildir") }
 
-// SetMail copies a folder, with the times of its files, as the Maildir of a user who does not have
+// SetMail copies a directory, with the times of its files, as the Maildir of a user who does not have
 // one yet.
 func (s *Server) SetMail(name, folder string) error {
 	uid, gid, err := owner(s.mailUser)
@@ -291,8 +291,8 @@ func (s *Server) SetMail(name, folder string) error {
 	})
 }
 
-// folders prepares the folder dir for Dovecot: all system users may enter it, and the system user
-// mailUser owns the folder mail.
+// folders prepares the directory dir for Dovecot: all system users may enter it, and the system user
+// mailUser owns the directory mail.
 func folders(dir, mail, mailUser string) error {
 	if err := errors.Join(os.Chmod(dir, 0o755), os.MkdirAll(mail, 0o755), os.Mkdir(filepath.Join(dir, "run"), 0o755)); err != nil {
 		return err
@@ -314,7 +314,7 @@ func owner(name string) (uid, gid int, err error) {
 	return uid, gid, nil
 }
 
-// Close stops Dovecot and removes its folder.
+// Close stops Dovecot and removes its directory.
 func (s *Server) Close() error {
 	return errors.Join(s.Stop(StopTime), os.RemoveAll(s.dir))
 }

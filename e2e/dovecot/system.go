@@ -11,12 +11,12 @@ import (
 // binary is the path in Debian's package; /usr/sbin is not in every user's PATH.
 const binary = "/usr/sbin/dovecot"
 
-// root returns the folder of the system whose Dovecot the tests use, or "" for this machine's own.
+// root returns the directory of the system whose Dovecot the tests use, or "" for this machine's own.
 // See scripts/install-debian-13.
 func root() string { return os.Getenv("STARLING_DOVECOT_ROOT") }
 
-// enterRoot runs the command in its arguments after the first two, in the system in the folder $1.
-// The folder $2 is the same inside and outside. Mounts end with the command's mount namespace.
+// enterRoot runs the command in its arguments after the first two, in the system in the directory $1.
+// The directory $2 is the same inside and outside. Mounts end with the command's mount namespace.
 const enterRoot = `root=$1 shared=$2
 shift 2
 mkdir -p "$root$shared"
@@ -26,7 +26,7 @@ done
 exec chroot "$root" "$@"`
 
 // Command returns the command line that runs a program on the system with Dovecot. The process has
-// the same ID as the program, and sees the same network and the same temporary folder as the caller.
+// the same ID as the program, and sees the same network and the same temporary directory as the caller.
 func Command(program string, args ...string) []string {
 	if root() == "" {
 		return append([]string{program}, args...)

@@ -22,7 +22,7 @@ var ErrMissing = errors.New("mariadbd is not installed (Debian: apt-get install 
 
 const stopTime = 2 * time.Minute
 
-// A Server is a MariaDB server with a folder of its own.
+// A Server is a MariaDB server with a directory of its own.
 type Server struct {
 	*testhost.Process
 
@@ -31,12 +31,12 @@ type Server struct {
 	CertFile string // self-signed, PEM
 }
 
-// Start creates and starts a server in dir, which must be its own folder. It returns when the server
+// Start creates and starts a server in dir, which must be its own directory. It returns when the server
 // listens.
 func Start(ctx context.Context, dir string) (*Server, error) {
 	program, err := exec.LookPath("mariadbd")
 	if err != nil {
-		program = "/usr/sbin/mariadbd" // the PATH of users may lack this folder
+		program = "/usr/sbin/mariadbd" // the PATH of users may lack this directory
 	}
 	if _, err := os.Stat(program); err != nil {
 		return nil, ErrMissing

@@ -17,7 +17,7 @@ import (
 // meetTime is the time limit for nodes to find each other.
 const meetTime = 2 * time.Minute
 
-// StartCluster starts nodes in folders below dir, and returns when all know each other. The caller
+// StartCluster starts nodes in directories below dir, and returns when all know each other. The caller
 // removes dir. Settings apply to every node; their section cluster needs only keys that differ from
 // the defaults. A single node forms a cluster only if the settings enable it. After an error no node is
 // running.

@@ -1,4 +1,4 @@
-// Package node runs the built imapd with its own folder, addresses, certificate and configuration.
+// Package node runs the built imapd with its own directory, addresses, certificate and configuration.
 package node
 
 import (
@@ -57,7 +57,7 @@ type Host struct {
 // stopTime is the time limit for stopping a node.
 const stopTime = 2 * time.Minute
 
-// New prepares a node in dir, which must be its own folder, on free loopback ports. New sets the
+// New prepares a node in dir, which must be its own directory, on free loopback ports. New sets the
 // keys that a node on loopback needs. Values in settings take precedence.
 func New(binary, dir string, settings Settings) (*Node, error) {
 	n := &Node{Binary: binary}
@@ -70,7 +70,7 @@ func New(binary, dir string, settings Settings) (*Node, error) {
 	return n, n.prepare(dir, settings)
 }
 
-// NewAt prepares a node that runs on another host, on the usual ports. Its folder dir is on this
+// NewAt prepares a node that runs on another host, on the usual ports. Its directory dir is on this
 // machine.
 func NewAt(h Host, binary, dir string, settings Settings) (*Node, error) {
 	n := &Node{Binary: binary, IMAP: h.Addr + ":143", IMAPS: h.Addr + ":993", LMTP: h.Addr + ":24", enter: h.Enter}

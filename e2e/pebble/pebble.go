@@ -44,7 +44,7 @@ const (
 	Key   = "zWNDZM6eQGHWpSRTPal5eIUYFTu7EajVIoguysqZ9wG44nMEtx3MUAsUDkMTQ12W"
 )
 
-// Start builds and starts Pebble, with its files in a folder. It issues certificates for 90 days, or
+// Start builds and starts Pebble, with its files in a directory. It issues certificates for 90 days, or
 // with the profile "shortlived" for 6 days.
 func Start(ctx context.Context, dir string) (*Server, error) { return start(ctx, dir, false) }
 

@@ -1,6 +1,6 @@
 // Package postfix starts Debian's Postfix on free loopback ports, with its configuration and queue
-// in a temporary folder. Installing Debian's package would replace the mail system of the machine.
-// So Postfix runs from the folder to which scripts/install-test-packages unpacks it.
+// in a temporary directory. Installing Debian's package would replace the mail system of the machine.
+// So Postfix runs from the directory to which scripts/install-test-packages unpacks it.
 package postfix
 
 import (
@@ -41,7 +41,7 @@ type Server struct {
 	dir               string
 }
 
-// New prepares the folders of a Postfix. The caller must Close it.
+// New prepares the directories of a Postfix. The caller must Close it.
 func New() (*Server, error) {
 	if _, err := os.Stat(programs + "/master"); err != nil {
 		return nil, ErrMissing
@@ -57,7 +57,7 @@ func New() (*Server, error) {
 	return s, nil
 }
 
-// makeFolders creates the folders that Debian's package creates.
+// makeFolders creates the directories that Debian's package creates.
 func (s *Server) makeFolders() error {
 	owner, err := user.Lookup(Group)
 	if err != nil {
@@ -82,7 +82,7 @@ func (s *Server) makeFolders() error {
 	return nil
 }
 
-// local has the settings that a test needs in addition to those of a real machine: its own folders,
+// local has the settings that a test needs in addition to those of a real machine: its own directories,
 // no DNS, and long time limits for a busy machine.
 const local = `
 queue_directory = %[1]s/spool
@@ -146,7 +146,7 @@ func (s *Server) Start(ctx context.Context, main, services string) error {
 	return err
 }
 
-// Close stops Postfix and removes its folder.
+// Close stops Postfix and removes its directory.
 func (s *Server) Close() error {
 	var err error
 	if s.Process != nil {

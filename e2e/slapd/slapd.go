@@ -54,7 +54,7 @@ overlay ppolicy
 ppolicy_use_lockout
 `
 
-// A Server is an LDAP server with a folder of its own. It keeps its ports and entries when it
+// A Server is an LDAP server with a directory of its own. It keeps its ports and entries when it
 // starts again. Only one goroutine may use it.
 type Server struct {
 	*testhost.Process // nil before the first Start
@@ -67,11 +67,11 @@ type Server struct {
 	program string
 }
 
-// New prepares a server in dir, which must be its own folder.
+// New prepares a server in dir, which must be its own directory.
 func New(dir string) (*Server, error) {
 	program, err := exec.LookPath("slapd")
 	if err != nil {
-		program = "/usr/sbin/slapd" // the PATH of users may lack this folder
+		program = "/usr/sbin/slapd" // the PATH of users may lack this directory
 		if !exists(program) {
 			return nil, ErrMissing
 		}

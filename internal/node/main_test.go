@@ -35,7 +35,7 @@ protocol = "lmtp"
 // testTimeout is how long a test waits for an expected event. The machine may be busy.
 const testTimeout = time.Minute
 
-// load returns the configuration that consists of testConfig and more, with a new data folder.
+// load returns the configuration that consists of testConfig and more, with a new data directory.
 func load(t *testing.T, more string) *config.Config {
 	t.Helper()
 	dir, err := os.MkdirTemp("", "imapd") // the path of t.TempDir would be too long for a socket

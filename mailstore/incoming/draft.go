@@ -30,7 +30,7 @@ type Draft struct {
 	Keys  [][16]byte
 	HasID bool
 
-	// Body is set and used only by the back end. If it is not 0, the back end has already written
+	// Body is set and used only by the store. If it is not 0, the store has already written
 	// the message under this number.
 	Body int64
 

@@ -251,7 +251,7 @@ func FuzzUnpack(f *testing.F) {
 	})
 }
 
-// BenchmarkPack packs all mail in a folder, which the environment variable STARLING_CORPUS names.
+// BenchmarkPack packs all mail in a directory, which the environment variable STARLING_CORPUS names.
 // It reports the packed size in percent of the original size.
 func BenchmarkPack(b *testing.B) {
 	corpus := os.Getenv("STARLING_CORPUS")

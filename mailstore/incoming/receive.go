@@ -1,4 +1,4 @@
-// Package incoming receives messages for the back ends that store mail themselves. While it writes
+// Package incoming receives messages for the stores that keep mail themselves. While it writes
 // the bytes to memory or to a blob, it computes the structure, the hash and the thread. So the
 // transaction only has to store the results.
 package incoming

@@ -8,7 +8,7 @@ import (
 // fullDisks records where this node last found no space.
 type fullDisks struct {
 	database atomic.Bool
-	blobs    atomic.Bool // the shared folder
+	blobs    atomic.Bool // the shared directory
 }
 
 // Trouble implements mailstore.Troubled.

@@ -15,7 +15,7 @@ import (
 	"github.com/starling-mail/starling/mailbox"
 )
 
-// TestFullDisk fills the disk of the database and that of the shared folder. The store must tell
+// TestFullDisk fills the disk of the database and that of the shared directory. The store must tell
 // this until there is space again, although it still accepts small changes.
 func TestFullDisk(t *testing.T) {
 	dir := t.TempDir()

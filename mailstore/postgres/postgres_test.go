@@ -121,7 +121,7 @@ func exec(t testing.TB, url, sql string, args ...any) {
 	}
 }
 
-// blobs returns a blob store in a temporary folder.
+// blobs returns a blob store in a temporary directory.
 func blobs(t testing.TB) *fs.Store {
 	t.Helper()
 	files, err := fs.OS(t.TempDir())

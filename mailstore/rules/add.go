@@ -7,7 +7,7 @@ import (
 	"github.com/starling-mail/starling/mailbox/uidset"
 )
 
-// An Addition is the result of Append or Copy: the data that a back end must write to add messages
+// An Addition is the result of Append or Copy: the data that a store must write to add messages
 // to a mailbox.
 type Addition struct {
 	Change   *mailbox.Change

@@ -7,7 +7,7 @@ import (
 	"github.com/starling-mail/starling/mailbox"
 )
 
-// An annotation is a mailbox.Annotation as back ends store it.
+// An annotation is a mailbox.Annotation as stores save it.
 type annotation struct {
 	Mailbox string `json:",omitempty"`
 	User    string `json:",omitempty"`
@@ -23,7 +23,7 @@ const annotationCost = 64
 // bytes.
 const DefaultAnnotationSize = defaults.StoreAnnotationSize
 
-// FormatAnnotations returns the annotations of an account as the text that back ends store. An
+// FormatAnnotations returns the annotations of an account as the text that stores save. An
 // empty list is an empty text.
 func FormatAnnotations(list []mailbox.Annotation) (string, error) {
 	stored := make([]annotation, len(list))

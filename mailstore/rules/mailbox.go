@@ -32,7 +32,7 @@ type Message struct {
 	UID    imap.UID
 	ModSeq mailbox.ModSeq
 	Size   int64
-	Body   int64 // the number that the back end gave to its body
+	Body   int64 // the number that the store gave to its body
 	Flags  mailbox.Flags
 	// Delivery marks a message that has newly arrived. It is not stored in the row.
 	Delivery bool

@@ -9,7 +9,7 @@ import (
 	"github.com/starling-mail/starling/mailbox"
 )
 
-// FormatAppPasswords returns a user's app passwords as the text that back ends store. An empty list
+// FormatAppPasswords returns a user's app passwords as the text that stores save. An empty list
 // is an empty text.
 func FormatAppPasswords(list []mailbox.AppPassword) (string, error) { return formatList(list) }
 
@@ -18,7 +18,7 @@ func ParseAppPasswords(text string) ([]mailbox.AppPassword, error) {
 	return parseList[mailbox.AppPassword]("read app passwords", text)
 }
 
-// FormatConsoleLogins returns logins to the console as the text that back ends store.
+// FormatConsoleLogins returns logins to the console as the text that stores save.
 func FormatConsoleLogins(list []mailbox.ConsoleLogin) (string, error) { return formatList(list) }
 
 // ParseConsoleLogins parses the result of FormatConsoleLogins.
@@ -44,7 +44,7 @@ func parseList[T any](op, text string) (list []T, err error) {
 	return list, nil
 }
 
-// FormatLastLogin returns a login as the text that back ends store. The texts of later logins are
+// FormatLastLogin returns a login as the text that stores save. The texts of later logins are
 // greater. The text of the zero LastLogin is empty.
 func FormatLastLogin(l mailbox.LastLogin) string {
 	if l.At.IsZero() {
@@ -67,7 +67,7 @@ func ParseLastLogin(text string) (l mailbox.LastLogin) {
 	return l
 }
 
-// An Owner is the user of a removed account, as back ends store it.
+// An Owner is the user of a removed account, as stores save it.
 type Owner struct {
 	User   mailbox.User
 	Quotas []string // names of the shared quotas to which the user was added

@@ -109,7 +109,7 @@ func database(t testing.TB) string {
 	return server.URL(name) + patientConnect
 }
 
-// blobs returns a blob store in a temporary folder.
+// blobs returns a blob store in a temporary directory.
 func blobs(t testing.TB) *fs.Store {
 	t.Helper()
 	files, err := fs.OS(t.TempDir())

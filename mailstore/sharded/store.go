@@ -41,8 +41,8 @@ type Shard struct {
 // Options configure a Store. Zero values mean the defaults.
 type Options struct {
 	Shards []Shard // at least one; the first has the directory
-	// TempDir is the folder for incoming messages larger than Inline. If it is empty, the system's
-	// temporary folder is used.
+	// TempDir is the directory for incoming messages larger than Inline. If it is empty, the system's
+	// temporary directory is used.
 	TempDir string
 	Log     zerolog.Logger
 

@@ -79,7 +79,7 @@ func TestBackup(t *testing.T) {
 	}
 }
 
-// backups opens a folder with backups until the end of the test.
+// backups opens a directory with backups until the end of the test.
 func backups(t *testing.T, dir string) *Backups {
 	t.Helper()
 	f, err := OpenBackups(dir)
@@ -137,8 +137,8 @@ func restored(t *testing.T, f *Backups, at time.Time, box mailbox.ID) map[imap.U
 	return messages(t, s, box)
 }
 
-// TestBackups adds several backups to a folder. Each one must be restored exactly, although the
-// folder has unchanged data only once, and although old backups are deleted.
+// TestBackups adds several backups to a directory. Each one must be restored exactly, although the
+// directory has unchanged data only once, and although old backups are deleted.
 func TestBackups(t *testing.T) {
 	t.Parallel()
 	s, _, inbox := populated(t, Options{})
@@ -241,7 +241,7 @@ func TestBackupStore(t *testing.T) {
 	if _, err := os.Stat(old.temp); !errors.Is(err, os.ErrNotExist) {
 		t.Errorf("the copy still exists: %v", err)
 	}
-	// A folder with several backups is not opened as a store, as this would damage the earlier ones.
+	// A directory with several backups is not opened as a store, as this would damage the earlier ones.
 	if _, err := Open(t.Context(), Options{Dir: dir}); mailbox.KindOf(err) != mailbox.Cannot || !strings.Contains(err.Error(), "imapd backup restore") {
 		t.Errorf("the folder was opened as a store: %v", err)
 	}
@@ -250,7 +250,7 @@ func TestBackupStore(t *testing.T) {
 	}
 }
 
-// TestBackupElsewhere: a folder with something else than backups stays as it is.
+// TestBackupElsewhere: a directory with something else than backups stays as it is.
 func TestBackupElsewhere(t *testing.T) {
 	t.Parallel()
 	s := open(t, Options{})

@@ -16,8 +16,8 @@ const (
 	modseqJump = 1 << 32
 )
 
-// adoptBackup turns a backup into a store, when a data folder with a backup is opened for the first
-// time. It refuses a folder with several backups: the earlier ones would be lost, because they
+// adoptBackup turns a backup into a store, when a data directory with a backup is opened for the first
+// time. It refuses a directory with several backups: the earlier ones would be lost, because they
 // consist of changes to this database.
 func adoptBackup(c *sqlite3.Conn, dir string) error {
 	earlier, err := filepath.Glob(filepath.Join(dir, earlierName, "*.zst"))

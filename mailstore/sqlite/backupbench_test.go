@@ -63,7 +63,7 @@ func BenchmarkBackup(b *testing.B) {
 	}
 }
 
-// BenchmarkBackupAgain adds backups to a folder after one new message. The rate is that of reading
+// BenchmarkBackupAgain adds backups to a directory after one new message. The rate is that of reading
 // the database.
 func BenchmarkBackupAgain(b *testing.B) {
 	s := open(b, Options{})

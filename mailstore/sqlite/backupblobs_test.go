@@ -21,7 +21,7 @@ var blobDamage = map[string]struct {
 }{
 	"missing":   {os.Remove, "is missing"},
 	"truncated": {func(file string) error { return os.Truncate(file, 100) }, "is damaged"},
-	"unreadable": {func(file string) error { // even root cannot read a folder as a file
+	"unreadable": {func(file string) error { // even root cannot read a directory as a file
 		return errors.Join(os.Remove(file), os.MkdirAll(filepath.Join(file, "x"), 0o700))
 	}, "cannot be read"},
 	"wrong bit": {func(file string) error {
@@ -89,7 +89,7 @@ func TestBackupKeepsBetterCopy(t *testing.T) {
 	backUp(0, intact)
 }
 
-// TestBlobsNotMounted: the store does not open with an empty folder in place of its large messages.
+// TestBlobsNotMounted: the store does not open with an empty directory in place of its large messages.
 func TestBlobsNotMounted(t *testing.T) {
 	t.Parallel()
 	dir := dirWithSchema(t)

@@ -20,7 +20,7 @@ import (
 	"github.com/starling-mail/starling/mailbox"
 )
 
-// TestInterruptedBackup copies the folder at several moments of a backup, as if the machine had
+// TestInterruptedBackup copies the directory at several moments of a backup, as if the machine had
 // lost its power then. The earlier backup must be whole, and the next backup must succeed.
 func TestInterruptedBackup(t *testing.T) {
 	t.Parallel()
@@ -161,7 +161,7 @@ func TestDamagedBackup(t *testing.T) {
 	}
 }
 
-// TestBackupAfterDamage: a backup to a folder with a damaged database is whole, but Verify still
+// TestBackupAfterDamage: a backup to a directory with a damaged database is whole, but Verify still
 // reports that the earlier ones are not.
 func TestBackupAfterDamage(t *testing.T) {
 	t.Parallel()
@@ -196,7 +196,7 @@ func TestBackupAfterDamage(t *testing.T) {
 	}
 }
 
-// TestBackupAccess: the error names the user of the server. It has no real folder, because root may
+// TestBackupAccess: the error names the user of the server. It has no real directory, because root may
 // run the test and has access to all of them.
 func TestBackupAccess(t *testing.T) {
 	t.Parallel()
@@ -278,7 +278,7 @@ func TestBackupAfterLostDatabase(t *testing.T) {
 	}
 }
 
-// TestRestoreAfterDamagedBackup: another backup can be restored to the same folder.
+// TestRestoreAfterDamagedBackup: another backup can be restored to the same directory.
 func TestRestoreAfterDamagedBackup(t *testing.T) {
 	t.Parallel()
 	s, _, _ := populated(t, Options{})

@@ -22,28 +22,28 @@ import (
 	"github.com/starling-mail/starling/mailstore/sqlite/sqlite3"
 )
 
-// Names in a folder with backups. Its database and its bodies have the same names as in a data
-// folder.
+// Names in a directory with backups. Its database and its bodies have the same names as in a data
+// directory.
 const (
 	indexName   = "backups.json"
-	earlierName = "earlier" // folder with a changesFile for each backup except the newest one
+	earlierName = "earlier" // directory with a changesFile for each backup except the newest one
 )
 
 // backupID is the application ID of a database that is a backup ("StBk"). Its user_version is the
 // number of the newest backup.
 const backupID = 0x5374426b
 
-// Backups is a folder with backups of one store. The database in this folder is the newest backup.
-// For each earlier backup, a file has the pages that the next backup has replaced. So the database
-// of an earlier backup results from undoing these changes one by one.
+// Backups is a directory with backups of one store. The database in this directory is the newest
+// backup. For each earlier backup, a file has the pages that the next backup has replaced. So the
+// database of an earlier backup results from undoing these changes one by one.
 //
-// The folder may also be a whole store that no server uses: a copy of a data folder, such as a
-// snapshot, or a backup of the first released version. Then it is the only backup in the folder, has
+// The directory may also be a whole store that no server uses: a copy of a data directory, such as a
+// snapshot, or a backup of the first released version. Then it is the only backup in the directory, has
 // no checksums, and BackUp refuses to add another one.
 type Backups struct {
 	dir   string
 	lock  *filelock.File // nil on a disk that cannot be written
-	db    *sqlite3.Conn  // nil if the folder is a whole store
+	db    *sqlite3.Conn  // nil if the directory is a whole store
 	file  *os.File       // the database, to read its pages faster
 	list  []backupEntry  // in the order of their numbers
 	cache int            // see pageCopier; fewer in tests
@@ -68,8 +68,8 @@ type backupEntry struct {
 
 const opOpenBackups = "open backups"
 
-// OpenBackups opens a folder with backups that BackUp has made. The error is of kind NonExistent if
-// there are none, and InUse while another process uses the folder.
+// OpenBackups opens a directory with backups that BackUp has made. The error is of kind NonExistent if
+// there are none, and InUse while another process uses the directory.
 func OpenBackups(dir string) (*Backups, error) {
 	f := &Backups{dir: dir, cache: syncEvery}
 	if err := f.openForReading(); err != nil {
@@ -78,7 +78,7 @@ func OpenBackups(dir string) (*Backups, error) {
 	return f, nil
 }
 
-// createBackups opens a folder in order to add a backup, and creates it if needed.
+// createBackups opens a directory in order to add a backup, and creates it if needed.
 func createBackups(dir string) (*Backups, error) {
 	f := &Backups{dir: dir, cache: syncEvery}
 	if err := f.openForWriting(); err != nil {
@@ -172,12 +172,12 @@ func (f *Backups) openFile() (application int64, err error) {
 	}
 	application = applicationOf(f.file)
 	if application != backupID && exists(filepath.Join(f.dir, indexName)) {
-		return 0, f.damaged(nil) // only a folder with backups has an index
+		return 0, f.damaged(nil) // only a directory with backups has an index
 	}
 	return application, nil
 }
 
-// openDatabase connects to the database of a folder with backups, and lists them.
+// openDatabase connects to the database of a directory with backups, and lists them.
 func (f *Backups) openDatabase() (err error) {
 	f.db, err = sqlite3.Open(f.databasePath(), vfsUnlocked) // f.lock protects the file
 	if err != nil {
@@ -200,15 +200,15 @@ func (f *Backups) openDatabase() (err error) {
 	return err
 }
 
-// damaged returns the error for a folder whose database, which all backups need, cannot be read.
+// damaged returns the error for a directory whose database, which all backups need, cannot be read.
 func (f *Backups) damaged(cause error) error {
 	text := f.databasePath() + " is damaged, so no backup in this directory can be restored; " +
 		"look for faults of the disk, and begin a new directory"
 	return &mailbox.Error{Kind: mailbox.Corrupt, Op: opOpenBackups, Text: text, Err: cause}
 }
 
-// explainAccess names the user without access to the folder, if this is the cause of err. Often root
-// has created the folder and gives the command, but the server runs as another user.
+// explainAccess names the user without access to the directory, if this is the cause of err. Often root
+// has created the directory and gives the command, but the server runs as another user.
 func explainAccess(dir string, err error) error {
 	if !errors.Is(err, os.ErrPermission) {
 		return err
@@ -241,7 +241,7 @@ func exists(path string) bool {
 	return err == nil
 }
 
-// listWhole lists the one backup of a folder that is a whole store.
+// listWhole lists the one backup of a directory that is a whole store.
 func (f *Backups) listWhole() error {
 	info, err := f.file.Stat()
 	if err != nil {
@@ -288,7 +288,7 @@ func readIndex(path string, newest int64) (list []backupEntry, err error) {
 	return nil, fmt.Errorf("it does not describe backup %d", newest)
 }
 
-// Close releases the folder.
+// Close releases the directory.
 func (f *Backups) Close() error {
 	var errs []error
 	if f.db != nil {
@@ -314,7 +314,7 @@ func (f *Backups) newest() backupEntry {
 // earlier returns all backups except the newest one. Each of them has a changesFile.
 func (f *Backups) earlier() []backupEntry { return f.list[:len(f.list)-1] }
 
-// bodies opens the store of the bodies in the folder.
+// bodies opens the store of the bodies in the directory.
 func (f *Backups) bodies() (blob.Store, error) {
 	files, err := fs.OS(filepath.Join(f.dir, blobsName))
 	if err != nil {

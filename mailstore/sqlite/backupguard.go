@@ -12,7 +12,7 @@ import (
 )
 
 // checkSuccession returns an error unless a snapshot of the store continues the newest backup in the
-// folder. Otherwise it would push out the backups of the right store.
+// directory. Otherwise it would push out the backups of the right store.
 func (b *backupRun) checkSuccession(ctx context.Context, snapshot *sqlite3.Conn) error {
 	if len(b.list) == 0 {
 		return nil

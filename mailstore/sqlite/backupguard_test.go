@@ -86,7 +86,7 @@ func TestBackupOfWrongStore(t *testing.T) {
 	}
 }
 
-// TestBackupAfterRestore checks that a restored store continues in the same folder.
+// TestBackupAfterRestore checks that a restored store continues in the same directory.
 func TestBackupAfterRestore(t *testing.T) {
 	t.Parallel()
 	folder, dir := t.TempDir(), t.TempDir()

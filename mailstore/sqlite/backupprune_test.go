@@ -14,7 +14,8 @@ import (
 	"github.com/starling-mail/starling/mailbox"
 )
 
-// threeBackups returns a store and its folder. Each backup has one large message that the others lack.
+// threeBackups returns a store and its directory. Each backup has one large message that the others
+// lack.
 func threeBackups(t *testing.T) (*Store, *Backups) {
 	s, folder := open(t, Options{NoMaintenance: true, Uncompress: true, Inline: 1000}), t.TempDir()
 	_, inbox := account(t, s, "ada")

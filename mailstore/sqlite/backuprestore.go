@@ -29,14 +29,14 @@ import (
 const opRestore = "restore backup"
 
 // Restore writes the last backup that was made at the given time or before it into a new data
-// folder. A zero time selects the newest backup. Restore returns the time of the backup.
+// directory. A zero time selects the newest backup. Restore returns the time of the backup.
 //
 // Clients have already seen newer UIDs and ModSeqs than those in the backup. When a store opens the
-// data folder, it continues with numbers far ahead, see jump.
+// data directory, it continues with numbers far ahead, see jump.
 //
 // If messages are missing or damaged in the backup, Restore restores everything else, and the
-// error is a *mailstore.Damage. So it does for a copy of a data folder without its last commits; then
-// the error wraps cleanup.ErrLostLog.
+// error is a *mailstore.Damage. So it does for a copy of a data directory without its last commits;
+// then the error wraps cleanup.ErrLostLog.
 func (f *Backups) Restore(ctx context.Context, at time.Time, dir string) (time.Time, error) {
 	e, err := f.at(at)
 	if err != nil {
@@ -89,7 +89,7 @@ func (f *Backups) checkRestored(ctx context.Context, dir string, damage *mailsto
 	}
 	defer codec.Close()
 	return withDatabase(ctx, filepath.Join(dir, databaseName), func(c *sqlite3.Conn) error {
-		if f.db == nil { // a copy of a data folder has no checksums
+		if f.db == nil { // a copy of a data directory has no checksums
 			fault, err := structuralDamage(c)
 			if err != nil {
 				return err
@@ -202,7 +202,7 @@ func (f *Backups) restoreBodies(ctx context.Context, database string, files blob
 	return nil
 }
 
-// readBodies opens the bodies of the folder for reading.
+// readBodies opens the bodies of the directory for reading.
 func (f *Backups) readBodies() (blob.Store, error) {
 	files, err := f.readOnly()
 	if err != nil {

@@ -14,12 +14,12 @@ import (
 )
 
 const (
-	// stateName is a file in the data folder with the backupRecord.
+	// stateName is a file in the data directory with the backupRecord.
 	stateName = "last-backup.json"
-	// vanishedName is a file in a folder that lacks its earlier backups. It is there and not in the data
-	// folder, so that mounting the right disk ends the problem.
+	// vanishedName is a file in a directory that lacks its earlier backups. It is there and not in
+	// the data directory, so that mounting the right disk ends the problem.
 	vanishedName = "earlier-backups-missing"
-	// maxFolders limits backupRecord.Used, for scripts that begin a folder every day.
+	// maxFolders limits backupRecord.Used, for scripts that begin a directory every day.
 	maxFolders = 8
 )
 
@@ -29,14 +29,14 @@ type backupRecord struct {
 	Used []folderUse `json:"used,omitempty"` // the most recent last
 }
 
-// A folderUse describes a folder after the last backup to it.
+// A folderUse describes a directory after the last backup to it.
 type folderUse struct {
 	Folder string     `json:"folder"`
 	Time   time.Time  `json:"time"`
 	Disk   fileSystem `json:"disk,omitzero"`
 }
 
-// A fileSystem is the disk of a folder.
+// A fileSystem is the disk of a directory.
 type fileSystem struct {
 	MountPoint string `json:"mount_point"` // empty if it is not known
 }
@@ -50,7 +50,7 @@ func (s *Store) backupRecord() (r backupRecord) {
 	return r
 }
 
-// folders returns the folders that have got backups. Earlier versions record only the last one.
+// folders returns the directories that have got backups. Earlier versions record only the last one.
 func (r backupRecord) folders() []folderUse {
 	if len(r.Used) == 0 && r.Folder != "" {
 		return []folderUse{{Folder: r.Folder, Time: r.Time}}
@@ -93,7 +93,7 @@ func (s *Store) BackupChecked(folder string, damaged bool) error {
 	return writeJSON(filepath.Join(s.o.Dir, stateName), r)
 }
 
-// deviceOf returns the number of a folder's file system, or 0.
+// deviceOf returns the number of a directory's file system, or 0.
 func deviceOf(folder string) uint64 {
 	var info syscall.Stat_t
 	if syscall.Stat(folder, &info) != nil {
@@ -102,7 +102,7 @@ func deviceOf(folder string) uint64 {
 	return uint64(info.Dev)
 }
 
-// fileSystemOf describes the file system of a folder.
+// fileSystemOf describes the file system of a directory.
 func fileSystemOf(folder string) fileSystem {
 	path, err := filepath.EvalSymlinks(folder)
 	if err == nil {
@@ -118,7 +118,7 @@ func fileSystemOf(folder string) fileSystem {
 	return fileSystem{MountPoint: path}
 }
 
-// isUnmountedFrom reports whether a folder that was on this file system is now on the one below its
+// isUnmountedFrom reports whether a directory that was on this file system is now on the one below its
 // mount point.
 func (fs fileSystem) isUnmountedFrom(folder string) bool {
 	now := fileSystemOf(folder)
@@ -129,8 +129,8 @@ func (fs fileSystem) isUnmountedFrom(folder string) bool {
 	return err == nil && filepath.IsLocal(path)
 }
 
-// noticeVanished leaves a note in a folder that lacks the backups which the store has made there. The
-// new backup is made all the same: it is better than none.
+// noticeVanished leaves a note in a directory that lacks the backups which the store has made
+// there. The new backup is made all the same: it is better than none.
 func (s *Store) noticeVanished(f *Backups) error {
 	used := s.backupRecord().folders()
 	i := slices.IndexFunc(used, func(use folderUse) bool { return use.Folder == filepath.Clean(f.dir) })
@@ -141,9 +141,9 @@ func (s *Store) noticeVanished(f *Backups) error {
 	return atomicfile.Write(filepath.Join(f.dir, vanishedName), []byte(text), 0o600)
 }
 
-// isMissingFrom reports whether the folder lacks the backups of this use because their disk is not
-// mounted. An empty folder on the same disk, or on another one in its place, is the operator's choice:
-// scripts rename and remove folders, and disks take turns.
+// isMissingFrom reports whether the directory lacks the backups of this use because their disk is not
+// mounted. An empty directory on the same disk, or on another one in its place, is the operator's
+// choice: scripts rename and remove directories, and disks take turns.
 func (u folderUse) isMissingFrom(f *Backups) bool {
 	movedHere := len(f.list) > 0 && !f.newest().Time.Before(u.Time)
 	return u.Disk.isUnmountedFrom(f.dir) && !movedHere

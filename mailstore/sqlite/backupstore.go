@@ -26,7 +26,7 @@ type BackupStore struct {
 }
 
 // OpenBackupStore opens a backup, chosen as by Restore. The backup itself stays as it is: its
-// database is copied, usually within the folder, and the copy is deleted by Close.
+// database is copied, usually within the directory, and the copy is deleted by Close.
 func OpenBackupStore(ctx context.Context, folder string, at time.Time) (_ *BackupStore, err error) {
 	s := &BackupStore{salvage: true}
 	if s.backups, err = OpenBackups(folder); err != nil {
@@ -42,13 +42,13 @@ func OpenBackupStore(ctx context.Context, folder string, at time.Time) (_ *Backu
 // reading the backup yields no error.
 func (s *BackupStore) Omissions() []string { return *s.omissions }
 
-// open opens a copy in the folder, or else in the system's directory for temporary files.
+// open opens a copy in the directory, or else in the system's directory for temporary files.
 func (s *BackupStore) open(ctx context.Context, at time.Time) error {
 	e, err := s.backups.at(at)
 	if err != nil {
 		return err
 	}
-	// The folder is locked, so an existing copy is left by a process that was killed.
+	// The directory is locked, so an existing copy is left by a process that was killed.
 	temp := filepath.Join(s.backups.dir, "reading")
 	if os.RemoveAll(temp) == nil && os.Mkdir(temp, 0o700) == nil {
 		s.temp = temp

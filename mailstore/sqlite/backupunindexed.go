@@ -10,14 +10,14 @@ import (
 	"github.com/starling-mail/starling/mailbox"
 )
 
-// The newest backup in a folder needs only the database and the bodies. So it can be restored if the
+// The newest backup in a directory needs only the database and the bodies. So it can be restored if the
 // index is lost. The checks of SQLite and the hashes of the messages then replace its checksum.
 
-// errIndex means that the index of a folder is damaged or missing.
+// errIndex means that the index of a directory is damaged or missing.
 var errIndex = errors.New("cannot read the list of backups")
 
 // UnverifiedBackup returns a sentence about the checks that a restore from dir cannot make, or "" if
-// there are none. It changes nothing, and another process may use the folder.
+// there are none. It changes nothing, and another process may use the directory.
 func UnverifiedBackup(dir string) string {
 	file, err := os.Open(filepath.Join(dir, databaseName))
 	if err != nil {
@@ -40,7 +40,7 @@ func lostIndex(dir string) string {
 		"its time is that of the file " + databaseName + ", and the checksum of this file cannot be verified"
 }
 
-// listNewest lists the newest backup of a folder without an index.
+// listNewest lists the newest backup of a directory without an index.
 func (f *Backups) listNewest() error {
 	info, err := f.file.Stat()
 	if err != nil {

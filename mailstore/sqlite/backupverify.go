@@ -20,7 +20,7 @@ import (
 	"github.com/starling-mail/starling/mailstore/incoming"
 )
 
-// List returns the backups in the folder, the oldest first.
+// List returns the backups in the directory, the oldest first.
 func (f *Backups) List() []mailstore.BackupPoint {
 	list := make([]mailstore.BackupPoint, len(f.list))
 	for i, e := range f.list {
@@ -29,7 +29,7 @@ func (f *Backups) List() []mailstore.BackupPoint {
 	return list
 }
 
-// Verify reads the whole folder and compares it with the checksums. It calls report for each file
+// Verify reads the whole directory and compares it with the checksums. It calls report for each file
 // that is damaged or missing.
 func (f *Backups) Verify(ctx context.Context, report func(fault string)) error {
 	if f.db == nil {
@@ -84,7 +84,7 @@ func (f *Backups) databaseFault(ctx context.Context) (string, error) {
 	return fault, err
 }
 
-// verifyWhole checks the backup in a folder that is a whole store. There are no checksums, so a copy
+// verifyWhole checks the backup in a directory that is a whole store. There are no checksums, so a copy
 // of the database is opened and each message compared with its own hash.
 func (f *Backups) verifyWhole(ctx context.Context, report func(fault string)) error {
 	s := &BackupStore{backups: f}

@@ -45,7 +45,7 @@ func (s *Store) checkDatabaseExists(ctx context.Context, blobs blob.Store) error
 	return nil
 }
 
-// checkBlobsMounted returns an error if the database has large messages, but their folder has never
+// checkBlobsMounted returns an error if the database has large messages, but their directory has never
 // had one. Its disk is then probably not mounted, and new mail would be hidden when it is.
 func (s *Store) checkBlobsMounted(ctx context.Context) error {
 	const op = "open blobs"
@@ -63,15 +63,16 @@ func (s *Store) checkBlobsMounted(ctx context.Context) error {
 	})
 }
 
-// hasBlobFolders reports whether folder has a subfolder for the first two digits of blob IDs.
+// hasBlobFolders reports whether folder has a subdirectory for the first two digits of blob IDs.
 func hasBlobFolders(folder string) bool {
 	entries, _ := os.ReadDir(folder) // opening the blobs has reported any error
 	return slices.ContainsFunc(entries, func(e os.DirEntry) bool { return len(e.Name()) == 2 })
 }
 
-// checkBlobsCurrent notices an older copy of the folder, such as one below the mount point of the disk
-// to which the blobs were moved. It lacks messages that have arrived since it was last used. A blob
-// that was lost from the right folder is older than that, and does not stop new mail.
+// checkBlobsCurrent notices an older copy of the directory, such as one below the mount point of
+// the disk to which the blobs were moved. It lacks messages that have arrived since it was last
+// used. A blob that was lost from the right directory is older than that, and does not stop new
+// mail.
 func (s *Store) checkBlobsCurrent(ctx context.Context) error {
 	r, loadErr := s.ownerFile().Load(ctx)
 	if s.o.Files != nil || loadErr != nil { // claimBlobs reports the error
@@ -122,7 +123,7 @@ func (s *Store) lacksBlobSince(ctx context.Context, c *sqlite3.Conn, since time.
 	return lacks, err
 }
 
-// lastChange returns the time at which a blob was last added to a folder, or deleted from it.
+// lastChange returns the time at which a blob was last added to a directory, or deleted from it.
 func lastChange(folder string) (last time.Time) {
 	entries, _ := os.ReadDir(folder) // opening the blobs has reported any error
 	for _, e := range entries {

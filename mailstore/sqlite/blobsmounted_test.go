@@ -12,7 +12,8 @@ import (
 	"github.com/starling-mail/starling/mailbox"
 )
 
-// TestOutdatedBlobs: an older copy of the folder gets no blobs, but the loss of one blob stops nothing.
+// TestOutdatedBlobs: an older copy of the directory gets no blobs, but the loss of one blob stops
+// nothing.
 func TestOutdatedBlobs(t *testing.T) {
 	for name, withRecord := range map[string]bool{"with record": true, "of an earlier version": false} {
 		t.Run(name, func(t *testing.T) {

@@ -7,9 +7,9 @@ import (
 	"syscall"
 )
 
-// Each open store has a shared lock on the folder of its blobs. So it can tell whether a copy of its
-// database runs on the same folder, as after "cp -a" of a symbolic link. Some network file systems have
-// no such locks, and then nothing is known.
+// Each open store has a shared lock on the directory of its blobs. So it can tell whether a copy of its
+// database runs on the same directory, as after "cp -a" of a symbolic link. Some network file
+// systems have no such locks, and then nothing is known.
 
 // lockBlobs takes the shared lock.
 func (s *Store) lockBlobs() {
@@ -20,7 +20,7 @@ func (s *Store) lockBlobs() {
 	}
 }
 
-// sharesBlobs reports whether another store has the same folder open.
+// sharesBlobs reports whether another store has the same directory open.
 func (s *Store) sharesBlobs() bool {
 	if s.blobsLock == nil {
 		return false

@@ -64,7 +64,7 @@ func (s *Store) body(ctx context.Context, query string, id mailbox.ID, uid imap.
 		return body, err
 	}
 	if s.guard != nil {
-		if err := s.guard.check(); err != nil { // the folder of the blobs may be moved, or not mounted
+		if err := s.guard.check(); err != nil { // the directory of the blobs may be moved, or not mounted
 			return nil, &mailbox.Error{Kind: mailbox.Unavailable, Op: op, Err: err}
 		}
 	}

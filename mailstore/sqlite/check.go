@@ -56,7 +56,7 @@ func (s *Store) Check(ctx context.Context, o mailstore.CheckOptions, report func
 			return unavailable(opCheck, err)
 		}
 	}
-	// The steps have read the open files, which may no longer be those in the data folder.
+	// The steps have read the open files, which may no longer be those in the data directory.
 	if fault := s.checkFiles(); fault != nil {
 		report(mailstore.Finding{What: fault.Error()})
 	}

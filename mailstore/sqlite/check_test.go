@@ -362,7 +362,7 @@ func eachBlob(t *testing.T, s *Store, do func(string) error) {
 }
 
 // TestPrivate checks that no other user of the machine can read mail and password hashes, even in a
-// folder that is open to all.
+// directory that is open to all.
 func TestPrivate(t *testing.T) {
 	t.Parallel()
 	dir, backup := t.TempDir(), t.TempDir()

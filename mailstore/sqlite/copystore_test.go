@@ -36,7 +36,7 @@ func readBackup(t *testing.T, folder, user string) (n int, omissions []string) {
 	return len(page.Rows), s.Omissions()
 }
 
-// TestSnapshotAsBackup reads the folder of a running store, with and without parts of its log.
+// TestSnapshotAsBackup reads the directory of a running store, with and without parts of its log.
 func TestSnapshotAsBackup(t *testing.T) {
 	s := open(t, Options{Inline: 1000, NoMaintenance: true})
 	_, inbox := account(t, s, "ada")

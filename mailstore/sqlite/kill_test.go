@@ -80,7 +80,7 @@ type fate struct {
 	to       string // destination of the append or move that began
 }
 
-// run starts a child on the data folder and kills it.
+// run starts a child on the data directory and kills it.
 func (k *killed) run(t *testing.T, dir string, round int) {
 	cmd := exec.Command(os.Args[0])
 	cmd.Env = append(os.Environ(), killDir+"="+dir, fmt.Sprintf("STARLING_TEST_KILL_ROUND=%d", round))
@@ -212,7 +212,7 @@ func number32(s string) imap.UID {
 	return imap.UID(n)
 }
 
-// killedChild changes a data folder until it is killed.
+// killedChild changes a data directory until it is killed.
 func killedChild(dir string, out io.Writer) error {
 	ctx := context.Background()
 	// With a small reserve SQLite's log stays small, so there are many checkpoints.

@@ -160,7 +160,7 @@ func (s *Store) jumpAfterDamagedLog(ctx context.Context) error {
 // DamagedLogs returns the copies of write-ahead logs from which acknowledged changes were lost. An
 // operator deletes them to confirm the loss.
 func (s *Store) DamagedLogs() (paths []string) {
-	entries, _ := os.ReadDir(s.o.Dir) // Ready reports a missing folder
+	entries, _ := os.ReadDir(s.o.Dir) // Ready reports a missing directory
 	for _, e := range entries {
 		if strings.HasPrefix(e.Name(), databaseName+damagedLogSuffix) {
 			paths = append(paths, filepath.Join(s.o.Dir, e.Name()))

@@ -11,7 +11,7 @@ import (
 	"github.com/starling-mail/starling/mailstore"
 )
 
-// crashed returns the options of a copy of an idle store's folder, as kill -9 would leave it.
+// crashed returns the options of a copy of an idle store's directory, as kill -9 would leave it.
 func crashed(t *testing.T, s *Store) (o Options, database string) {
 	o = s.o
 	o.Dir = t.TempDir()

@@ -16,7 +16,7 @@ import (
 	"github.com/starling-mail/starling/mailstore/sqlite/sqlite3"
 )
 
-// unpack creates the data folder of an earlier schema from testdata/NAME.
+// unpack creates the data directory of an earlier schema from testdata/NAME.
 func unpack(t *testing.T, name string) (dir string) {
 	t.Helper()
 	from := filepath.Join("testdata", name)

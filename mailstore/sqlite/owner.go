@@ -14,7 +14,7 @@ import (
 	"github.com/starling-mail/starling/mailstore/sqlite/sqlite3"
 )
 
-// ownerName is the file with the cleanup.Record, in the folder of the blobs. Its dot keeps it out of
+// ownerName is the file with the cleanup.Record, in the directory of the blobs. Its dot keeps it out of
 // patterns that mean the blobs.
 const ownerName = ".owner.json"
 
@@ -39,7 +39,7 @@ func (f ownerFile) Load(context.Context) (*cleanup.Record, error) {
 
 // Save implements cleanup.RecordStore.
 func (f ownerFile) Save(_ context.Context, r *cleanup.Record) error {
-	return writeJSON(string(f), r) // a missing folder must stay missing: its disk may not be mounted
+	return writeJSON(string(f), r) // a missing directory must stay missing: its disk may not be mounted
 }
 
 // Delete implements cleanup.RecordStore.

@@ -23,14 +23,14 @@ import (
 
 // A disk records the data that would survive a power loss. In the database, everything written
 // before the last sync survives, and perhaps some of the later writes. A blob survives if its file
-// and the folder with its name were synced.
+// and the directory with its name were synced.
 type disk struct {
 	fs.Files
 	mu      sync.Mutex
-	dir     string              // the folder for the surviving data
+	dir     string              // the directory for the surviving data
 	pending map[string][]fileOp // unsynced writes by file, in order
 	synced  map[string][]byte   // contents of blobs, by name
-	renamed map[string]string   // new names in folders that were not synced since: new name -> old name
+	renamed map[string]string   // new names in directories that were not synced since: new name -> old name
 	off     bool                // the power is off: later writes do not survive
 }
 

@@ -25,7 +25,7 @@ var (
 type fileGuard struct {
 	// file stays open as long as the store: closing any descriptor releases SQLite's locks.
 	file  *os.File
-	paths map[string]syscall.Stat_t // of the database, its log and the folder of the blobs
+	paths map[string]syscall.Stat_t // of the database, its log and the directory of the blobs
 
 	mu          sync.Mutex
 	header      [headerSize]byte // after the last checkpoint

@@ -84,7 +84,7 @@ func TestMovedBlobsAreNoDamage(t *testing.T) {
 	}
 }
 
-// TestFolderMovedAndBack checks that the store continues when its folder is back.
+// TestFolderMovedAndBack checks that the store continues when its directory is back.
 func TestFolderMovedAndBack(t *testing.T) {
 	t.Parallel()
 	s := open(t, Options{NoMaintenance: true})

@@ -38,7 +38,7 @@ type reserve struct {
 	polled time.Time // when the free space was last checked
 }
 
-// newReserve creates the reserve of a data folder, at most a sixteenth of the disk.
+// newReserve creates the reserve of a data directory, at most a sixteenth of the disk.
 func newReserve(dir string, size int64, log zerolog.Logger) *reserve {
 	r := &reserve{path: filepath.Join(dir, reserveName), size: max(size, 0), log: log}
 	if _, whole, err := diskSpace(dir); err == nil {
@@ -60,7 +60,7 @@ func (r *reserve) spaceToCreate() int64 { return r.size * 3 / 2 }
 // spaceForLog is the share of the reserve that counts as room for emptying SQLite's log.
 func (r *reserve) spaceForLog() int64 { return r.size * 3 / 4 }
 
-// diskSpace returns the bytes available to this process on the disk of a folder, and the disk's
+// diskSpace returns the bytes available to this process on the disk of a directory, and the disk's
 // size.
 func diskSpace(dir string) (free, whole int64, err error) {
 	var st syscall.Statfs_t
@@ -173,7 +173,7 @@ func (t *tx) canGrow(bytes int64) bool {
 }
 
 // guardedBlobs accepts no blobs on a full disk, so that they do not use up the space of the reserve.
-// Nor does it put them into an outdated copy of their folder.
+// Nor does it put them into an outdated copy of their directory.
 type guardedBlobs struct {
 	blob.Store
 	folder *folder

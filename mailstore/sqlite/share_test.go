@@ -11,8 +11,8 @@ import (
 	"github.com/starling-mail/starling/mailstore"
 )
 
-// TestShare opens one folder through several Stores. Each Store must publish only its own changes,
-// in order, even if one commit contains changes of several Stores. The folder must stay open and
+// TestShare opens one directory through several Stores. Each Store must publish only its own changes,
+// in order, even if one commit contains changes of several Stores. The directory must stay open and
 // locked until the last Store is closed.
 func TestShare(t *testing.T) {
 	t.Parallel()

@@ -1,4 +1,4 @@
-// Package sqlite is the embedded store: one data folder, one process, nothing else to install.
+// Package sqlite is the embedded store: one data directory, one process, nothing else to install.
 // Metadata and small bodies are in one SQLite database, large bodies in files beside it (blob/fs).
 //
 // One goroutine writes, in groups: requests that arrive during a commit are committed together. So
@@ -29,14 +29,14 @@ import (
 	"github.com/starling-mail/starling/mailstore/sqlite/sqlite3"
 )
 
-// Names in the data folder.
+// Names in the data directory.
 const (
 	databaseName = "mail.db"
 	blobsName    = "blobs"
 	lockName     = "lock"
 )
 
-// A Store gives one node access to an open data folder. Several Stores can share a folder: each
+// A Store gives one node access to an open data directory. Several Stores can share a directory: each
 // publishes only the changes that were made through it.
 type Store struct {
 	mailstore.Defaults
@@ -47,7 +47,7 @@ type Store struct {
 	closeErr error // of Close
 }
 
-// A folder is an open data folder, with all parts that its Stores share.
+// A folder is an open data directory, with all parts that its Stores share.
 type folder struct {
 	o        Options
 	path     string // of the database
@@ -86,8 +86,8 @@ type folder struct {
 
 var _ mailstore.Store = (*Store)(nil)
 
-// Open opens the store in a data folder, creates it if needed, and updates its schema. The error is
-// of kind InUse if another process has the folder open.
+// Open opens the store in a data directory, creates it if needed, and updates its schema. The error is
+// of kind InUse if another process has the directory open.
 func Open(ctx context.Context, o Options) (*Store, error) {
 	f := &folder{
 		o:    o.withDefaults(),
@@ -111,12 +111,12 @@ func Open(ctx context.Context, o Options) (*Store, error) {
 	return s, nil
 }
 
-// Share returns another Store of the same data folder, for another node in this process. The
+// Share returns another Store of the same data directory, for another node in this process. The
 // function publish receives only the changes made through the new Store, in the order of the
-// commits. The folder stays open until all its Stores are closed.
+// commits. The directory stays open until all its Stores are closed.
 func (s *Store) Share(publish mailstore.Publish) *Store { return s.newStore(publish) }
 
-// newStore returns a further Store of the folder.
+// newStore returns a further Store of the directory.
 func (f *folder) newStore(publish mailstore.Publish) *Store {
 	f.stores.Add(1)
 	s := &Store{folder: f, publish: func(events []mailbox.Event) {
@@ -344,14 +344,14 @@ func (s *Store) Close() error {
 		}
 		errs = append(errs, s.unlockBlobs())
 		if s.lock != nil {
-			errs = append(errs, s.lock.Close()) // this unlocks the folder
+			errs = append(errs, s.lock.Close()) // this unlocks the directory
 		}
 		s.closeErr = errors.Join(errs...)
 	})
 	return s.closeErr
 }
 
-// lock locks a folder for this process until the returned file is closed.
+// lock locks a directory for this process until the returned file is closed.
 func lock(dir string) (*filelock.File, error) {
 	inUse := &mailbox.Error{Kind: mailbox.InUse, Op: "open store", Text: "another process has the data directory open"}
 	return filelock.Open(filepath.Join(dir, lockName), inUse)

@@ -55,7 +55,7 @@ var onlySchema = sync.OnceValues(func() ([]byte, error) {
 	return os.ReadFile(s.path)
 })
 
-// dirWithSchema returns a temporary folder with the database of onlySchema.
+// dirWithSchema returns a temporary directory with the database of onlySchema.
 func dirWithSchema(t testing.TB) string {
 	t.Helper()
 	content, err := onlySchema()

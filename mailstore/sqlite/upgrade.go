@@ -15,8 +15,8 @@ import (
 	"github.com/starling-mail/starling/mailbox"
 )
 
-// earlierStoreName is the folder with the store as it was before the last upgrade. If the
-// blobs are on a disk of their own, their folder has a subfolder of this name too.
+// earlierStoreName is the directory with the store as it was before the last upgrade. If the
+// blobs are on a disk of their own, their directory has a subdirectory of this name too.
 const earlierStoreName = "before-upgrade"
 
 // upgrade converts the store from the schema have to the schema newest. It first copies the store,
@@ -69,8 +69,8 @@ func (s *Store) replaceEarlier(ctx context.Context, log zerolog.Logger) error {
 	return nil
 }
 
-// earlierFolders returns the folders that may have a part of the copy: the one in the data folder,
-// and the one on the disk of the blobs.
+// earlierFolders returns the directories that may have a part of the copy: the one in the data
+// directory, and the one on the disk of the blobs.
 func (s *Store) earlierFolders() []string {
 	return []string{filepath.Join(s.o.Dir, earlierStoreName), filepath.Join(s.o.Dir, blobsName, earlierStoreName)}
 }
@@ -91,7 +91,7 @@ func (s *Store) removeEarlier() (removed bool, err error) {
 	return removed, atomicfile.SyncFolder(s.o.Dir)
 }
 
-// keepEarlier copies the store to the folder earlierStoreName, and returns the size of the copied
+// keepEarlier copies the store to the directory earlierStoreName, and returns the size of the copied
 // database. The large bodies are hard links, so they need no space.
 func (s *Store) keepEarlier(ctx context.Context) (size int64, err error) {
 	from, err := os.Open(s.path)
@@ -138,8 +138,8 @@ func (s *Store) keepEarlier(ctx context.Context) (size int64, err error) {
 	return size, atomicfile.SyncFolder(s.o.Dir)
 }
 
-// keepBlobs makes the blobs of the folder from available as the folder to, by hard links. These
-// cannot cross file systems. So if the blobs have a disk of their own, the links are in a subfolder
+// keepBlobs makes the blobs of the directory from available as the directory to, by hard links. These
+// cannot cross file systems. So if the blobs have a disk of their own, the links are in a subdirectory
 // there, and to is a symbolic link to it.
 func keepBlobs(ctx context.Context, from, to string) error {
 	err := linkBlobs(ctx, from, to)
@@ -149,7 +149,7 @@ func keepBlobs(ctx context.Context, from, to string) error {
 	if err := os.RemoveAll(to); err != nil {
 		return err
 	}
-	// The symbolic link must stay valid when it is moved, also to the place of the folder from.
+	// The symbolic link must stay valid when it is moved, also to the place of the directory from.
 	disk, err := filepath.EvalSymlinks(from)
 	if err != nil {
 		return err
@@ -167,8 +167,8 @@ func keepBlobs(ctx context.Context, from, to string) error {
 	return os.Symlink(links, to)
 }
 
-// linkBlobs creates the folder to, with hard links to the blobs in the folder from. It ignores
-// everything but the 256 subfolders of package blob/fs, such as lost+found.
+// linkBlobs creates the directory to, with hard links to the blobs in the directory from. It ignores
+// everything but the 256 subdirectories of package blob/fs, such as lost+found.
 func linkBlobs(ctx context.Context, from, to string) error {
 	if err := os.Mkdir(to, 0o700); err != nil {
 		return err
@@ -182,8 +182,8 @@ func linkBlobs(ctx context.Context, from, to string) error {
 	return atomicfile.SyncFolder(to)
 }
 
-// linkFiles creates the folder to, with hard links to the files in the folder from. It does nothing
-// if there is no folder from.
+// linkFiles creates the directory to, with hard links to the files in the directory from. It does
+// nothing if there is no directory from.
 func linkFiles(ctx context.Context, from, to string) error {
 	files, err := os.ReadDir(from)
 	if errors.Is(err, os.ErrNotExist) {

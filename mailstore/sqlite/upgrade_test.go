@@ -17,7 +17,7 @@ import (
 	"github.com/starling-mail/starling/mailstore/sqlite/sqlite3"
 )
 
-// pragma returns a number from the header of a data folder's database.
+// pragma returns a number from the header of a data directory's database.
 func pragma(t *testing.T, dir, name string) (n int64) {
 	t.Helper()
 	c, err := sqlite3.Open(filepath.Join(dir, databaseName), "unix-none")
@@ -31,7 +31,7 @@ func pragma(t *testing.T, dir, name string) (n int64) {
 	return n
 }
 
-// setPragma changes a number in the header of a data folder's database.
+// setPragma changes a number in the header of a data directory's database.
 func setPragma(t *testing.T, dir, setting string) {
 	t.Helper()
 	c, err := sqlite3.Open(filepath.Join(dir, databaseName), "")
@@ -164,7 +164,7 @@ func TestNoUpgradeCopy(t *testing.T) {
 	}
 }
 
-// TestWholeStoreAsBackup restores a copy of a data folder, as the first released version has made
+// TestWholeStoreAsBackup restores a copy of a data directory, as the first released version has made
 // for backups. The restored store must not use numbers of the original for other mail.
 func TestWholeStoreAsBackup(t *testing.T) {
 	t.Parallel()

@@ -64,7 +64,7 @@ func (s *Store) Create(ctx context.Context, account mailbox.AccountID, name stri
 		err = Fault(op, err, false)
 	}
 	switch {
-	case err == nil && name == mailbox.Inbox: // Dovecot accepts it as long as INBOX has no folder
+	case err == nil && name == mailbox.Inbox: // Dovecot accepts it as long as INBOX has no directory
 		return mailstore.Info{}, &mailbox.Error{Kind: mailbox.AlreadyExists, Op: op} // RFC 9051 §6.3.4
 	case err == nil && st.Data.UIDValidity != 0:
 	case sent && create.Err == nil: // created, but without a status

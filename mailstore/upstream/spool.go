@@ -17,8 +17,8 @@ import (
 
 // SpoolOptions say where messages are stored until they are sent to the server.
 type SpoolOptions struct {
-	// Dir is the folder for large messages. The files have no names, so they disappear when the
-	// process ends. Empty: the system's folder for temporary files.
+	// Dir is the directory for large messages. The files have no names, so they disappear when the
+	// process ends. Empty: the system's directory for temporary files.
 	Dir string
 	// Memory is the largest size of a message that is kept in memory, in octets. 0: 64 KiB.
 	Memory int64

@@ -57,7 +57,7 @@ func run(file string, args []string) error {
 	return cmd.Run()
 }
 
-// unpack writes the folders and files of an archive below root.
+// unpack writes the directories and files of an archive below root.
 func unpack(r io.ReadCloser, root string) (err error) {
 	defer func() { err = errors.Join(err, r.Close()) }()
 	archive := tar.NewReader(r)

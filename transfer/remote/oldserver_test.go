@@ -262,7 +262,7 @@ type localAccount struct {
 	oldServer *oldServer
 	store     remote.Store
 	addr      string // address of the server in the import's configuration
-	folder    string // folder of the State
+	folder    string // directory of the State
 	again     bool   // the next runs ignore the State
 	retryFor  time.Duration
 	rights    func(ctx context.Context, box, who, add, remove string) (bool, error) // Account.ChangeRights

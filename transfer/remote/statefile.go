@@ -86,7 +86,7 @@ type flagRun struct {
 }
 
 // OpenState opens the State for a local account and the remote account with the login name user.
-// It creates the folder and the file if they do not exist.
+// It creates the directory and the file if they do not exist.
 // If again is true, it removes all records, so that the next run starts from the beginning. The
 // caller must close the State. The error is transfer.ErrBusy if another run uses the State.
 func OpenState(folder string, account mailbox.AccountID, user string, again bool) (_ *State, err error) {

@@ -47,7 +47,7 @@ func find() (string, error) {
 	return installed, nil
 }
 
-// Start starts a server that stores its objects in a new temporary folder.
+// Start starts a server that stores its objects in a new temporary directory.
 func Start() (_ *Server, err error) {
 	bin, err := find()
 	if err != nil {
@@ -120,7 +120,7 @@ func (s *Server) Stop() {
 	}
 }
 
-// Close stops the server and removes its folder.
+// Close stops the server and removes its directory.
 func (s *Server) Close() error {
 	s.Stop()
 	return os.RemoveAll(s.dir)

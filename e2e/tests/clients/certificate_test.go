@@ -19,7 +19,7 @@ import (
 )
 
 // documentedCertificates runs the commands in docs/guides/login-methods.md that make an authority and a
-// certificate for the tests' user. It returns the folder with the files.
+// certificate for the tests' user. It returns the directory with the files.
 func documentedCertificates(t *testing.T) string {
 	t.Helper()
 	text, err := os.ReadFile("../docs/guides/login-methods.md")

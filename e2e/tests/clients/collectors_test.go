@@ -21,8 +21,8 @@ import (
 	"github.com/starling-mail/starling/e2e/node"
 )
 
-// A collector is a program that saves the messages of INBOX below the folder "mail". Its script is in
-// e2e/testdata/collectors.
+// A collector is a program that saves the messages of INBOX below the directory "mail". Its script
+// is in e2e/testdata/collectors.
 type collector struct {
 	name    string
 	deletes bool // otherwise the server keeps each message, in INBOX or in Done

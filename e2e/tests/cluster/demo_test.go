@@ -29,7 +29,7 @@ import (
 type demonstration struct {
 	*exec.Cmd
 	out  *bufio.Scanner
-	temp string // parent of the demo's temporary folders
+	temp string // parent of the demo's temporary directories
 	said strings.Builder
 	errs strings.Builder
 }
@@ -38,7 +38,7 @@ type demonstration struct {
 func demonstrate(t *testing.T, name string, args ...string) *demonstration {
 	t.Helper()
 	d := &demonstration{Cmd: exec.Command(name, args...), temp: t.TempDir()}
-	if err := os.Chmod(filepath.Dir(d.temp), 0o755); err != nil { // PostgreSQL does not run as root, and its user must be able to enter the folder
+	if err := os.Chmod(filepath.Dir(d.temp), 0o755); err != nil { // PostgreSQL does not run as root, and its user must be able to enter the directory
 		t.Fatal(err)
 	}
 	d.Env = append(os.Environ(), "TMPDIR="+d.temp)

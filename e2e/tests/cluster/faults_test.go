@@ -111,7 +111,7 @@ func testFaults(t *testing.T, mode string) {
 	const repair = 2 * time.Second
 	net, spots := e2e.SpotsApart(t, 3)
 	// The namespaces separate only the network. So all nodes reach PostgreSQL through a Unix socket
-	// in a folder.
+	// in a directory.
 	folder, err := os.MkdirTemp("", "starling-socket")
 	if err == nil {
 		t.Cleanup(func() { os.RemoveAll(folder) })

@@ -78,7 +78,7 @@ vacation :days 7 "I am away.";
 	}
 }
 
-// sieveFolder returns a folder for Dovecot. It skips the test if Dovecot cannot filter mail here.
+// sieveFolder returns a directory for Dovecot. It skips the test if Dovecot cannot filter mail here.
 func sieveFolder(t *testing.T) string {
 	t.Helper()
 	if os.Getuid() != 0 {

@@ -54,7 +54,7 @@ type podSpec struct {
 }
 
 // A kubelet runs the pods of the chart's StatefulSet as processes. Each has a host name, a new
-// address, a read-only root with only imapd and libraries, empty folders for data, and no
+// address, a read-only root with only imapd and libraries, empty directories for data, and no
 // capabilities. A hosts file is the headless Service, and readiness probes fill the other Services.
 type kubelet struct {
 	t        *testing.T
@@ -62,7 +62,7 @@ type kubelet struct {
 	name     string // of the StatefulSet
 	headless string // the host name of its Service
 	root     string
-	volumes  string           // has a folder for each read-only volume
+	volumes  string           // has a directory for each read-only volume
 	free     []*netns.Machine // addresses that no pod has had
 
 	mu   sync.Mutex

@@ -54,7 +54,7 @@ func TestNginxExample(t *testing.T) {
 	server := "server {\nlisten unix:" + filepath.Join(dir, "socket") + ";\n" + location + "}\n"
 	text := "pid nginx.pid;\nevents {}\nhttp {\naccess_log off;\n"
 	for _, kind := range []string{"client_body", "proxy", "fastcgi", "uwsgi", "scgi"} {
-		text += kind + "_temp_path temp;\n" // nginx creates these folders even for a check
+		text += kind + "_temp_path temp;\n" // nginx creates these directories even for a check
 	}
 	file := e2e.WriteFile(t, dir, "nginx.conf", text+server+"}\n")
 	e2e.Run(t, "nginx", "-t", "-e", "stderr", "-p", dir, "-c", file)
@@ -104,7 +104,7 @@ func TestMailcowPortsExample(t *testing.T) {
 	e2e.WantOutput(t, out, `{"imap":{"port":993,"tlsport":143}}`)
 }
 
-// unpacked returns a path below the folder of a package that is not installed, but only unpacked.
+// unpacked returns a path below the directory of a package that is not installed, but only unpacked.
 func unpacked(t *testing.T, path string) string {
 	t.Helper()
 	testhost.NeedReal(t)

@@ -14,7 +14,7 @@ import (
 )
 
 // TestPackages installs Starling's Debian package in a clean system, and uses it as a mail server.
-// With STARLING_PACKAGES=FOLDER, as in make package, it tests the packages in this folder. It then
+// With STARLING_PACKAGES=FOLDER, as in make package, it tests the packages in this directory. It then
 // also installs the package beside Debian's IMAP servers, which downloads a whole system, and runs
 // the OCI image. Otherwise it builds packages with the binary of the other tests, which needs the C
 // library and so cannot run in the image.
@@ -76,7 +76,7 @@ func debianArch() string {
 	return runtime.GOARCH
 }
 
-// packaging runs a command in the folder packaging. Temporary files end with the test.
+// packaging runs a command in the directory packaging. Temporary files end with the test.
 func packaging(t *testing.T, name string, args ...string) {
 	t.Helper()
 	cmd := exec.CommandContext(t.Context(), name, args...)

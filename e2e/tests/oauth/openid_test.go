@@ -247,8 +247,8 @@ func TestThunderbirdOpenID(t *testing.T) {
 	}
 }
 
-// documentedAddon returns a folder with the add-on for Thunderbird from docs/guides/login-methods.md, with
-// the URLs of the provider.
+// documentedAddon returns a directory with the add-on for Thunderbird from
+// docs/guides/login-methods.md, with the URLs of the provider.
 func documentedAddon(t *testing.T, p *provider) string {
 	t.Helper()
 	text, err := os.ReadFile("../docs/guides/login-methods.md")

@@ -120,7 +120,8 @@ func newPoolLab(t *testing.T, host string, servers int, spots []e2e.Spot) *poolL
 	return l
 }
 
-// sharedFolder returns a temporary folder for Dovecot's users, who cannot enter the parents of t.TempDir.
+// sharedFolder returns a temporary directory for Dovecot's users, who cannot enter the parents of
+// t.TempDir.
 func sharedFolder(t *testing.T) string {
 	folder, err := os.MkdirTemp("", "pool")
 	e2e.Must(t, err)

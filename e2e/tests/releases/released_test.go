@@ -80,7 +80,7 @@ func TestReleasedStores(t *testing.T) {
 	}
 }
 
-// returnTo replaces the store in a data folder by the copy that the server has made before it
+// returnTo replaces the store in a data directory by the copy that the server has made before it
 // converted the store, as in docs/guides/store-upgrade.md. Without a copy, the store was not converted.
 func returnTo(t *testing.T, data string) {
 	t.Helper()
@@ -106,7 +106,7 @@ type releaseNode struct {
 	questions []string // commands whose responses must stay the same
 }
 
-// releasedNode prepares a node without users and returns it with its data folder.
+// releasedNode prepares a node without users and returns it with its data directory.
 func releasedNode(t *testing.T, program string, settings node.Settings) (*releaseNode, string) {
 	t.Helper()
 	if settings == nil {

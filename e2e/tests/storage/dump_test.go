@@ -15,7 +15,7 @@ import (
 )
 
 // TestRestoredDump backs up a running node as docs/guides/backup.md says: first the database by
-// pg_dump, then the folder of the large messages. A message that is deleted in between is still in
+// pg_dump, then the directory of the large messages. A message that is deleted in between is still in
 // the restored store.
 func TestRestoredDump(t *testing.T) {
 	db := e2e.StartPostgres(t)

@@ -39,8 +39,8 @@ func Fill(path string, write func(*os.File) error) error {
 	return Replace(path, write)
 }
 
-// Replace is like Fill, but does not search the folder for files that a crash has left. It is for
-// callers that write many files to one folder, and clean it up themselves.
+// Replace is like Fill, but does not search the directory for files that a crash has left. It is for
+// callers that write many files to one directory, and clean it up themselves.
 func Replace(path string, write func(*os.File) error) error {
 	folder := filepath.Dir(path)
 	f, err := os.CreateTemp(folder, filepath.Base(path)+partial+"*")
@@ -61,7 +61,7 @@ func Replace(path string, write func(*os.File) error) error {
 	return SyncFolder(folder)
 }
 
-// SyncFolder makes the names in a folder survive a loss of power.
+// SyncFolder makes the names in a directory survive a loss of power.
 func SyncFolder(path string) error {
 	d, err := os.Open(path)
 	if err != nil {

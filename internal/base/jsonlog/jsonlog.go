@@ -14,8 +14,9 @@ import (
 )
 
 // Open opens and locks a file whose first line is head, and passes each further line to replay. It
-// creates a missing file and its folder. With empty, it first removes all lines. The error is busy if
-// another process has the file open. If the content is wrong, the error ends with the advice.
+// creates a missing file and its directory. With empty, it first removes all lines. The error is
+// busy if another process has the file open. If the content is wrong, the error ends with the
+// advice.
 func Open[Head comparable, Line any](
 	path string,
 	head Head,

@@ -19,7 +19,7 @@ type FormatChanger interface {
 	Format(ctx context.Context, to int) (int, error)
 }
 
-// A FolderBackuper is a store that can back itself up into a folder.
+// A FolderBackuper is a store that can back itself up into a directory.
 type FolderBackuper interface {
 	Backup(ctx context.Context, folder string) error
 }

@@ -17,7 +17,7 @@ var ErrWrite = errors.New("cannot write to the temporary folder")
 // A Spool keeps its first bytes in memory, and the rest in a file. The file has no name, so it
 // disappears even after a crash. Several goroutines may read at once, while none writes.
 type Spool struct {
-	Dir    string // for the file; empty: the system's folder for temporary files
+	Dir    string // for the file; empty: the system's directory for temporary files
 	Memory int64  // the number of bytes that stay in memory
 
 	head []byte

@@ -12,8 +12,9 @@ import (
 )
 
 // A decisionFile keeps the decisions. Releases up to 0.7.0 read only this file, and would serve migrated
-// users at their old servers. So while there are placements, its path is a folder that contains it. Those
-// releases then do not start. For a file with other content, they would advise to delete it.
+// users at their old servers. So while there are placements, its path is a directory that contains
+// it. Those releases then do not start. For a file with other content, they would advise to delete
+// it.
 type decisionFile struct {
 	path     string
 	inFolder bool
@@ -77,7 +78,7 @@ func (f *decisionFile) write(list []Decision) error {
 	return atomicfile.Write(f.content(), b, 0o600)
 }
 
-// changeForm turns the file into a folder, or the folder into a file.
+// changeForm turns the file into a directory, or the directory into a file.
 func (f *decisionFile) changeForm(list []Decision) error {
 	next := decisionFile{path: f.path + nextSuffix, inFolder: !f.inFolder}
 	former := f.path + formerSuffix

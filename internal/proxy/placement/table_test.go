@@ -135,7 +135,7 @@ func TestDecisionIsLaterThanClockOfOtherNode(t *testing.T) {
 func TestUnsavedRecords(t *testing.T) {
 	dir := filepath.Join(t.TempDir(), "data")
 	table := open(t, filepath.Join(dir, "file"))
-	must(t, os.WriteFile(dir, nil, 0o600)) // so that the folder cannot be created
+	must(t, os.WriteFile(dir, nil, 0o600)) // so that the directory cannot be created
 	if _, err := table.Decide([]Record{{User: "ada", Place: Local}}); err == nil || table.Placed() > 0 {
 		t.Errorf("got %v and %d records, want that an unsaved decision does not count", err, table.Placed())
 	}

@@ -89,7 +89,7 @@ func openFolder(dir string) (blob.Store, error) {
 	return fs.Open(files)
 }
 
-// moveFolder moves a folder to another disk: all files are new, and their path stays.
+// moveFolder moves a directory to another disk: all files are new, and their path stays.
 func moveFolder(t *testing.T, dir string) {
 	must(t, os.CopyFS(dir+".new", os.DirFS(dir)))
 	must(t, os.RemoveAll(dir))

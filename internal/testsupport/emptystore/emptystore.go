@@ -16,7 +16,7 @@ import (
 
 const databaseName = "mail.db"
 
-// Dir returns a temporary folder with an empty store.
+// Dir returns a temporary directory with an empty store.
 func Dir(t testing.TB) string {
 	t.Helper()
 	dir := t.TempDir()
@@ -31,7 +31,8 @@ const SmallReserve = 1 << 20
 // FewReaders is a value for sqlite.Options.Readers. Each reader parses the schema when the store is opened.
 const FewReaders = 2
 
-// Open opens an empty store in a temporary folder, with SmallReserve and FewReaders. The caller closes it.
+// Open opens an empty store in a temporary directory, with SmallReserve and FewReaders. The caller
+// closes it.
 func Open(t testing.TB, o sqlite.Options) (*sqlite.Store, error) {
 	t.Helper()
 	o.Dir = Dir(t)
@@ -48,8 +49,8 @@ func Write(t testing.TB, dir string) {
 	}
 }
 
-// Create puts an empty store into a folder, which it creates if necessary. Each such store gets its own
-// identity when it is opened.
+// Create puts an empty store into a directory, which it creates if necessary. Each such store gets
+// its own identity when it is opened.
 func Create(dir string) error {
 	content, err := database()
 	if err != nil {

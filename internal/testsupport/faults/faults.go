@@ -18,7 +18,7 @@ import (
 
 var patchedFile = regexp.MustCompile(`(?m)^\+\+\+ b/(.+)$`)
 
-// Overlay applies a patch to copies of files of the module in the folder root. It returns a file for
+// Overlay applies a patch to copies of files of the module in the directory root. It returns a file for
 // the flag -overlay of go test, which replaces the files by their copies.
 func Overlay(t *testing.T, root, patchFile string) string {
 	t.Helper()

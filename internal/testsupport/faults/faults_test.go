@@ -12,7 +12,7 @@ import (
 
 var plant = flag.Bool("plant", false, "run the tests with each of the planted faults")
 
-// root is the module's folder.
+// root is the module's directory.
 const root = "../../.."
 
 var (

@@ -118,7 +118,7 @@ func (b *Bouncer) URL(database string) string {
 	return u.String()
 }
 
-// Close stops PgBouncer and removes its folder.
+// Close stops PgBouncer and removes its directory.
 func (b *Bouncer) Close() error {
 	if b.cmd != nil {
 		if err := b.cmd.Process.Signal(syscall.SIGTERM); err != nil && !errors.Is(err, os.ErrProcessDone) {

@@ -12,7 +12,7 @@ import (
 )
 
 // Freeze suspends a process and its children, as if their machine were paused, until thaw is
-// called. Given Server.Pid, it suspends a whole server. It needs the folder /proc of Linux.
+// called. Given Server.Pid, it suspends a whole server. It needs the directory /proc of Linux.
 func Freeze(pid int) (thaw func(), err error) {
 	if err := syscall.Kill(pid, syscall.SIGSTOP); err != nil {
 		return nil, err

@@ -43,11 +43,11 @@ type Server struct {
 	exited   chan struct{} // closed when cmd has ended
 }
 
-// binDir returns the folder with initdb and postgres: from PATH, or the newest version in Debian's
-// folder for PostgreSQL.
+// binDir returns the directory with initdb and postgres: from PATH, or the newest version in Debian's
+// directory for PostgreSQL.
 func binDir() (string, error) {
 	if p, err := exec.LookPath("initdb"); err == nil {
-		p, err = filepath.EvalSymlinks(p) // to the folder with the other programs
+		p, err = filepath.EvalSymlinks(p) // to the directory with the other programs
 		return filepath.Dir(p), err
 	}
 	dirs, err := filepath.Glob("/usr/lib/postgresql/*/bin/initdb")
@@ -67,7 +67,7 @@ func Installed() bool {
 	return err == nil
 }
 
-// Start creates a server in a temporary folder and starts it. Settings are further lines of its
+// Start creates a server in a temporary directory and starts it. Settings are further lines of its
 // configuration ("log_statement = all"). The error is ErrMissing if PostgreSQL is not installed.
 // PostgreSQL refuses to run as root, so root starts it as the user postgres or nobody.
 func Start(settings ...string) (_ *Server, err error) {
@@ -184,10 +184,10 @@ func (s *Server) drop() error {
 
 func (s *Server) data() string { return filepath.Join(s.dir, "data") }
 
-// init creates the data folder.
+// init creates the data directory.
 func (s *Server) init() error {
 	secret := filepath.Join(s.dir, "password")
-	if err := os.WriteFile(secret, []byte(s.password), 0o644); err != nil { // other users cannot enter the folder
+	if err := os.WriteFile(secret, []byte(s.password), 0o644); err != nil { // other users cannot enter the directory
 		return err
 	}
 	defer os.Remove(secret)
@@ -309,7 +309,7 @@ func (s *Server) end(sig os.Signal) error {
 // Pid returns the process ID of the running server. Each of its children serves one connection.
 func (s *Server) Pid() int { return s.cmd.Process.Pid }
 
-// Close stops the server and removes its folder.
+// Close stops the server and removes its directory.
 func (s *Server) Close() error {
 	err := s.Kill()
 	if s.log != nil {

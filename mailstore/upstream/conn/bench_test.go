@@ -23,7 +23,7 @@ import (
 
 // serveEnv is the name of an environment variable. If the variable is set, this test binary runs as
 // the server of the benchmarks. So client and server are separate processes, and the benchmarks
-// measure only the client's memory. The value is a folder for the server's certificate.
+// measure only the client's memory. The value is a directory for the server's certificate.
 const serveEnv = "CONN_TEST_SERVER"
 
 func TestMain(m *testing.M) {

@@ -35,7 +35,7 @@ type Server struct {
 	exited chan struct{} // closed when cmd has ended
 }
 
-// Start starts a server with a new temporary folder. OpenSearch refuses to run as root, so the
+// Start starts a server with a new temporary directory. OpenSearch refuses to run as root, so the
 // server runs as the user nobody if the tests run as root. If STARLING_OPENSEARCH is the URL of a
 // running server of OpenSearch or Elasticsearch, Start returns this server. Each test creates an
 // index of its own.
@@ -117,7 +117,7 @@ var programFiles = []string{
 	"modules/transport-netty4",
 }
 
-// fill makes a home folder for the server with the files of the program.
+// fill makes a home directory for the server with the files of the program.
 func (s *Server) fill(program string) error {
 	for _, name := range []string{"config", "data", "logs", "modules", "plugins"} {
 		if err := os.Mkdir(filepath.Join(s.dir, name), 0o755); err != nil {
@@ -198,7 +198,7 @@ func (s *Server) run() error {
 	}
 }
 
-// Close kills the server and removes its folder, if Start has started it.
+// Close kills the server and removes its directory, if Start has started it.
 func (s *Server) Close() error {
 	if s.cmd != nil {
 		_ = s.cmd.Process.Kill() // it may have ended
