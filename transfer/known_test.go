@@ -40,7 +40,7 @@ func TestFileNameUsedAgain(t *testing.T) {
 }
 
 // TestMessagesHere: messages that the mailbox has already are not doubled if they come from another
-// folder or from an export. Of several identical messages, the missing ones are imported. A message
+// directory or from an export. Of several identical messages, the missing ones are imported. A message
 // that the user deletes afterwards stays deleted.
 func TestMessagesHere(t *testing.T) {
 	s, journals := newMemStore(t), t.TempDir()

@@ -78,8 +78,8 @@ type watcherState struct {
 	// hasIdle is true if the account's watchers use IDLE. Otherwise they pause between NOOPs. A
 	// refused IDLE changes only idleFrom.
 	hasIdle bool
-	// idleFrom is the earliest start of the next IDLE. It moves ahead when the server refuses IDLE,
-	// and after a resync that clients are likely to follow with commands.
+	// idleFrom is the earliest start of the next IDLE. It moves ahead when the server refuses or
+	// ends IDLE, and after a resync that clients are likely to follow with commands.
 	idleFrom time.Time
 	// idleTime is the option IdleTime, after which IDLE is renewed. Only a reload changes it.
 	idleTime time.Duration

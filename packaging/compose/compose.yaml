@@ -14,7 +14,7 @@ x-node: &node
   depends_on: [db]
 
 services:
-  # Folders are mounted, not files: a file that is replaced on the host stays old in a container.
+  # Directories are mounted, not files: a file that is replaced on the host stays old in a container.
   n1:
     <<: *node
     hostname: n1

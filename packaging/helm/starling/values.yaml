@@ -92,7 +92,7 @@ prometheus:
 
 # The data directory of each node. It has no mail.
 data:
-  # Empty: a folder that ends with the pod.
+  # Empty: a directory that ends with the pod.
   size: 5Gi
   # Empty: the default class.
   storageClassName: ""
