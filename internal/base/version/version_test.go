@@ -1,11 +1,9 @@
 package version
 
 import (
-	"fmt"
 	"os"
 	"regexp"
 	"runtime/debug"
-	"slices"
 	"strings"
 	"testing"
 )
@@ -44,7 +42,7 @@ func TestDescribe(t *testing.T) {
 	}
 }
 
-// TestReleaseFollowsChangelog: unreleased changes need a higher number than the latest release.
+// TestReleaseFollowsChangelog: the changelog's first heading has the number of this source.
 func TestReleaseFollowsChangelog(t *testing.T) {
 	changelog, err := os.ReadFile("../../../CHANGELOG.md")
 	if err != nil {
@@ -55,21 +53,7 @@ func TestReleaseFollowsChangelog(t *testing.T) {
 		t.Fatal("the changelog has no release")
 	}
 	latest := string(heading[1])
-	order := slices.Compare(numbersOf(t, Release), numbersOf(t, latest))
-	hasUnreleased := strings.Contains(string(changelog), "\n## Unreleased")
-	if hasUnreleased && order <= 0 {
-		t.Errorf("Release is %s, but the changelog has changes after %s: raise it", Release, latest)
+	if latest != Release {
+		t.Errorf("the changelog begins with %s, want %s", latest, Release)
 	}
-	if !hasUnreleased && order != 0 {
-		t.Errorf("Release is %s, but the changelog begins with %s", Release, latest)
-	}
-}
-
-func numbersOf(t *testing.T, release string) []int {
-	t.Helper()
-	var major, minor, patch int
-	if _, err := fmt.Sscanf(release, "%d.%d.%d", &major, &minor, &patch); err != nil {
-		t.Fatalf("%s: %v", release, err)
-	}
-	return []int{major, minor, patch}
 }

@@ -22,7 +22,7 @@ func TestNoSleep(t *testing.T) {
 	seen := 0
 	err := filepath.WalkDir(".", func(path string, d fs.DirEntry, err error) error {
 		isTest := strings.HasSuffix(path, "_test.go") || filepath.Dir(path) == "e2e"
-		if err != nil || d.IsDir() || !isTest {
+		if err != nil || filepath.Ext(path) != ".go" || !isTest {
 			return err
 		}
 		f, err := parser.ParseFile(fset, path, nil, parser.SkipObjectResolution)
