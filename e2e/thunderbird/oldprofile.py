@@ -116,7 +116,11 @@ class User:
         self.tb.js(TAG, subject=subject, name=name)
 
     def star(self, subject):
-        self.tb.js(MESSAGE + "inbox.markMessagesFlagged([message], true);", subject=subject)
+        """Waits for the server's response. With any server, Thunderbird drops the retry of a command if a later
+        action is using the folder's new connection."""
+        uid = self.tb.js(MESSAGE + "inbox.markMessagesFlagged([message], true); return message.messageKey;", subject=subject)
+        response = re.compile(r"FETCH \(UID %d .*Flagged" % uid)
+        until("the star of " + subject, WAIT, lambda: response.search(self.tb.log()))
 
     def shows(self, subject):
         return self.tb.js(MESSAGE + "return !!message;", subject=subject)
