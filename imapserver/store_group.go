@@ -50,6 +50,7 @@ func (g *storeGroup) add(s *storer, uids imap.UIDSet) {
 // send updates the first chunks, and returns their number. to may be nil.
 func (g *storeGroup) send(ctx context.Context, to contract.Batcher) int {
 	c := g.conn
+	c.session.view.BeginStore()
 	g.readEarlierFlags(ctx)
 	if to == nil {
 		request := g.chunks[0].request()

@@ -64,7 +64,7 @@ func (l *flagLog) append(c *mailbox.Change, exact bool, highestBefore imap.UID, 
 }
 
 // trim drops the entries that all Views have told, and half of the others if they exceed the
-// limits.
+// limits. It spares those that a running STORE needs.
 func (l *flagLog) trim(views []*View) {
 	told := views[0].flagsTold
 	for _, v := range views[1:] {
@@ -76,11 +76,27 @@ func (l *flagLog) trim(views []*View) {
 	}
 	if rest := l.entries[n:]; len(rest) >= maxLogEntries || size(rest) > maxLogBytes {
 		n += (len(rest) + 1) / 2
+		n = min(n, len(l.entries)-l.neededByStores(views))
 	}
 	if n > 0 {
 		l.from = max(l.from, l.entries[n-1].modseq)
 		l.entries = slices.Clone(l.entries[n:])
 	}
+}
+
+// neededByStores returns how many of the latest entries are kept for View.BeginStore. A View that is
+// too far behind gets none, since its client may have stopped reading.
+func (l *flagLog) neededByStores(views []*View) (needed int) {
+	for _, v := range views {
+		if v.transient == nil || !v.transient.storing || v.flagsTold < l.from {
+			continue
+		}
+		untold := len(l.after(v.flagsTold))
+		if untold <= maxSuppressed {
+			needed = max(needed, untold)
+		}
+	}
+	return needed
 }
 
 // size estimates the memory that the entries take, in bytes.
