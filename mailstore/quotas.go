@@ -9,8 +9,8 @@ import (
 // Quotas limit the usage of accounts, see mailbox.QuotaUsage. The store updates the usage in the
 // transaction of each change, so it is always exact. A change that would exceed a limit fails with
 // an error of kind OverQuota. There are two exceptions: mailbox.QuotaPolicy lets deliveries and the
-// trash exceed the limits, and a Move may exceed them by the names of keywords that are new in the
-// destination.
+// trash exceed the limits, and Move and UpdateFlags may exceed them by the names of keywords that are
+// new in the mailbox.
 type Quotas interface {
 	// Quota returns an account's limits and usage.
 	Quota(ctx context.Context, account mailbox.AccountID) (mailbox.Quota, error)
@@ -25,7 +25,7 @@ type Quotas interface {
 }
 
 // SharedQuotas are limits for several accounts together. The usage never exceeds a limit, with one
-// exception: a Move may exceed it by the names of keywords that are new in the destination.
+// exception: Move and UpdateFlags may exceed it by the names of keywords that are new in the mailbox.
 type SharedQuotas interface {
 	// SharedQuotaList returns all shared quotas, sorted by name.
 	SharedQuotaList(ctx context.Context) ([]mailbox.SharedQuota, error)

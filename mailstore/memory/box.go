@@ -123,11 +123,11 @@ func (t *tx) rules(b *box) rules.Mailbox {
 }
 
 // learn sets the keywords of b after a change. It charges the account for new keywords and for the
-// added messages. A move may exceed the limits: a user who has reached the quota must still be able
-// to move mail to the trash.
-func (t *tx) learn(b *box, keywords []string, added mailbox.QuotaUsage, isMove bool) error {
+// added messages. MOVE and STORE may exceed the limits: a user who has reached the quota must still
+// be able to tag mail, and to move it to the trash.
+func (t *tx) learn(b *box, keywords []string, added mailbox.QuotaUsage, mayExceed bool) error {
 	added.Storage += rules.KeywordStorage(keywords) - rules.KeywordStorage(b.keywords)
-	if !isMove {
+	if !mayExceed {
 		if err := b.fits(t, added); err != nil {
 			return err
 		}

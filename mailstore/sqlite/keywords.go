@@ -46,8 +46,8 @@ func (t *tx) setKeywords(op string, b *box, stored, names []string) error {
 	return nil
 }
 
-// setKeywordsOverQuota is setKeywords for a move. The usage may exceed the quota, because a user
-// without room must still be able to move mail to the trash.
+// setKeywordsOverQuota is setKeywords for MOVE and STORE. The usage may exceed the quota, because a
+// user without room must still be able to tag mail, and to move it to the trash.
 func (t *tx) setKeywordsOverQuota(b *box, stored, names []string) error {
 	if slices.Equal(stored, names) {
 		return nil

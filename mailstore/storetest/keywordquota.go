@@ -50,9 +50,6 @@ func testKeywordQuota(f *fixture) {
 	usage("a refused APPEND", 220, 2)
 	f.add(inbox, ten("b"))
 	usage("APPEND with a known keyword", 320, 3)
-	add := mailstore.FlagUpdate{Op: imap.StoreFlagsAdd, Flags: mailbox.NewFlags(ten("c"))}
-	_, err = f.store.UpdateFlags(f.ctx, inbox, span(1, 3), add)
-	f.kind(err, mailbox.OverQuota)
 	f.equal("keywords", f.snapshot(inbox).Keywords, []imap.Flag{ten("a"), ten("b")})
 	f.kind(f.store.Rename(f.ctx, a, mailbox.Inbox, "old"), mailbox.OverQuota)
 	f.kind(f.store.Rename(f.ctx, a, mailbox.Inbox, mailbox.Inbox), mailbox.AlreadyExists)
@@ -75,4 +72,14 @@ func testKeywordQuota(f *fixture) {
 	usage("DELETE of the renamed mailbox", 30, 0)
 	f.must(f.store.Delete(f.ctx, a, "trash"))
 	usage("DELETE of an empty mailbox", 20, 0)
+
+	// A user without room can tag mail, but gets no room for more mail by that.
+	f.add(inbox)
+	f.must(f.store.SetQuota(f.ctx, a, &mailbox.QuotaLimits{Storage: 120, Messages: -1}))
+	f.flag(inbox, span(1, 9), imap.StoreFlagsAdd, ten("c"), imap.FlagFlagged)
+	usage("STORE at the limit", 130, 1)
+	f.flag(inbox, span(1, 9), imap.StoreFlagsSet, ten("d"))
+	usage("STORE beyond the limit", 140, 1)
+	_, err = f.store.Append(f.ctx, inbox, []mailstore.Incoming{{Draft: d}})
+	f.kind(err, mailbox.OverQuota)
 }
