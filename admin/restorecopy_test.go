@@ -131,3 +131,40 @@ func TestRestoreUserWithDamagedQuota(t *testing.T) {
 		t.Errorf("the user does not have the default quota: %+v, %v", quota, err)
 	}
 }
+
+func TestRestoreUserKeepsPrivateSeen(t *testing.T) {
+	ctx := t.Context()
+	must := func(err error) {
+		t.Helper()
+		if err != nil {
+			t.Fatal(err)
+		}
+	}
+	backup := newService(t).Store
+	u, err := backup.AddUser(ctx, mailbox.User{Name: "ada"}, nil)
+	must(err)
+	for _, name := range []string{"News", "News/Common"} {
+		_, err = backup.Create(ctx, u.Account, name, nil)
+		must(err)
+	}
+	isPrivate := map[string]bool{"INBOX": true, "News": true, "News/Common": false}
+	for name, private := range isPrivate {
+		box, err := backup.Lookup(ctx, u.Account, name)
+		must(err)
+		must(backup.SetPrivateSeen(ctx, box.ID, private))
+	}
+
+	s := newService(t)
+	s.OpenBackup = func(context.Context, string, time.Time) (mailstore.Store, error) { return damagedBackup{backup}, nil }
+	_, err = Do(ctx, s, RestoreUserFrom{Folder: "/backup", User: "ada"})
+	must(err)
+	u, err = s.Store.User(ctx, "ada")
+	must(err)
+	for name, want := range isPrivate {
+		box, err := s.Store.Lookup(ctx, u.Account, name)
+		must(err)
+		if box.PrivateSeen != want {
+			t.Errorf("%s: PrivateSeen is %v, want %v", name, box.PrivateSeen, want)
+		}
+	}
+}
