@@ -3,6 +3,8 @@ package node
 import (
 	"context"
 	"errors"
+	"net"
+	"strings"
 	"testing"
 	"testing/synctest"
 	"time"
@@ -54,5 +56,35 @@ func TestAwait(t *testing.T) {
 				}
 			})
 		})
+	}
+}
+
+func TestAwaitClearsStatus(t *testing.T) {
+	s := newTestSite(t)
+	t.Setenv("NOTIFY_SOCKET", s.path("notify"))
+	systemd, err := net.ListenPacket("unixgram", s.path("notify"))
+	s.must(err)
+	defer systemd.Close()
+
+	attempts := 0
+	_, err = await(t.Context(), zerolog.Nop(), testTimeout, func() (string, error) {
+		attempts++
+		if attempts == 1 {
+			return "", &mailbox.Error{Kind: mailbox.Unavailable, Op: "open store"}
+		}
+		return "store", nil
+	})
+	s.must(err)
+
+	s.must(systemd.SetDeadline(time.Now().Add(testTimeout)))
+	var states []string
+	for range 2 {
+		state := make([]byte, 200)
+		n, _, err := systemd.ReadFrom(state)
+		s.must(err)
+		states = append(states, string(state[:n]))
+	}
+	if !strings.HasPrefix(states[0], "STATUS=Waiting") || states[1] != "STATUS=" {
+		t.Errorf("systemd got %q, want the wait and then an empty status", states)
 	}
 }
