@@ -7,11 +7,14 @@ import (
 	"fmt"
 	"net"
 	"net/textproto"
+	"os"
 	"slices"
 	"strings"
 	"sync"
 	"sync/atomic"
 	"testing"
+
+	"github.com/emersion/go-smtp"
 
 	"github.com/starling-mail/starling/admin"
 	"github.com/starling-mail/starling/cluster"
@@ -351,5 +354,15 @@ func TestNodeWithoutIMAP(t *testing.T) {
 	isNote := func(p status.Problem) bool { return p.Kind == status.NoIMAPListener && p.Severity == status.Note }
 	if problems := s.checkStatus().Problems; !slices.ContainsFunc(problems, isNote) {
 		t.Errorf("got %+v, want a note", problems)
+	}
+}
+
+func TestCalloutAnswer(t *testing.T) {
+	refusal := &smtp.SMTPError{Code: 451, Message: "user lookup timeout"}
+	timeout := &net.OpError{Op: "read", Err: os.ErrDeadlineExceeded}
+	for failure, want := range map[error]error{refusal: refusal, timeout: callout.ErrTimeout} {
+		if got := calloutAnswer(failure); !errors.Is(got, want) {
+			t.Errorf("%v: got %v, want %v", failure, got, want)
+		}
 	}
 }

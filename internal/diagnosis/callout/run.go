@@ -22,6 +22,9 @@ var (
 	ErrNotOffered = errors.New("the recipient could not be offered")
 	// ErrNoGreeting ends a callout. Probes judge a server that does not greet.
 	ErrNoGreeting = errors.New("the server does not greet")
+	// ErrTimeout ends a callout without a result. A server whose storage pauses may refuse removed users at
+	// once, and be slow for all others.
+	ErrTimeout = errors.New("the server has not replied in time")
 )
 
 // A Callout asks whether a server accepts any recipient who has received mail before.
@@ -33,8 +36,8 @@ type Callout struct {
 	IsRouted func(Candidate) bool
 	// Connected returns the users who are connected to the server, in random order.
 	Connected func() []string
-	// Offer returns nil if the server knows a recipient, and otherwise its refusal, ErrNotOffered or
-	// ErrNoGreeting.
+	// Offer returns nil if the server knows a recipient, and otherwise its refusal, ErrNotOffered,
+	// ErrNoGreeting or ErrTimeout.
 	Offer func(name string) error
 }
 
@@ -108,7 +111,7 @@ func (r *run) offer(c Candidate, hasHadMail bool) {
 	case err == nil:
 		r.result = Result{Accepted: true}
 		r.ended = true
-	case errors.Is(err, ErrNoGreeting):
+	case errors.Is(err, ErrNoGreeting), errors.Is(err, ErrTimeout):
 		r.result = Result{}
 		r.ended = true
 	case errors.Is(err, ErrNotOffered):

@@ -18,7 +18,7 @@ func numbered(prefix string, n int) string {
 
 // TestRun: the first letter of a name gives its route and the server's answer.
 func TestRun(t *testing.T) {
-	answers := map[byte]error{'u': errUnknown, 'p': errUnknown, 'e': ErrNotOffered, 'm': ErrNotOffered, 's': ErrNoGreeting}
+	answers := map[byte]error{'u': errUnknown, 'p': errUnknown, 'e': ErrNotOffered, 'm': ErrNotOffered, 's': ErrNoGreeting, 't': ErrTimeout}
 	for name, tt := range map[string]struct {
 		recipients, connected string
 		accepted              bool
@@ -29,6 +29,7 @@ func TestRun(t *testing.T) {
 		"a connected user is known":    {numbered("unknown", 50), "known", true, 0, 8},
 		"connected users do not count": {"unknown1", "unknown2 unknown3", false, 1, 3},
 		"no greeting":                  {"unknown1 unknown2 silent", "known", false, 0, 3},
+		"a timeout":                    {"unknown1 unknown2 timeout", "known", false, 0, 3},
 		"most are routed elsewhere":    {numbered("elsewhere", 500) + "unknown1 unknown2", "", false, 2, 2 + maxGuesses},
 		"another node has moved most":  {numbered("moved", 50) + "unknown1 unknown2", "", false, 2, 52},
 		"another node has placed them": {"placed1 placed2", "", false, 2, 2},
