@@ -26,18 +26,42 @@ func TestUnusedRouteIsReleased(t *testing.T) {
 		},
 	} {
 		synctest.Test(t, func(t *testing.T) {
-			var released atomic.Int32
+			var held atomic.Int32
 			s := newPipedSession(t, func(o *Options) {
 				o.MaxMessage = maxMessage
 				withRoute(func(_ string, r *Route) {
-					r.Done = func() { released.Add(1) }
+					held.Add(1)
+					r.Done = func() { held.Add(-1) }
 				})(o)
 			})
 			defer s.conn.Close()
 			err := operation(t.Context(), s.server)
-			if err == nil || released.Load() != 1 {
-				t.Errorf("%s: got %v and %d releases, want an error and one release", name, err, released.Load())
+			if err == nil || held.Load() != 0 {
+				t.Errorf("%s: got %v and %d held routes, want an error and none", name, err, held.Load())
 			}
 		})
+	}
+}
+
+// TestSlowSenderHoldsNoRoute: the user must be free to move while Deliver waits for its input.
+func TestSlowSenderHoldsNoRoute(t *testing.T) {
+	far := script(t, nil, nil)
+	isRead := false
+	s := newTestServer(t, func(o *Options) {
+		o.Store = onlyBob{o.Store.(*fakeStore)}
+		o.Route = func(context.Context, string) (*Route, error) {
+			if !isRead {
+				t.Error("want the end of the input before the route is taken")
+			}
+			return &Route{Address: far.address}, nil
+		}
+	})
+	end := readerFunc(func([]byte) (int, error) {
+		isRead = true
+		return 0, io.EOF
+	})
+	err := s.Deliver(t.Context(), "alice", "", io.MultiReader(strings.NewReader(testMail), end))
+	if err != nil {
+		t.Errorf("got %v, want a delivery", err)
 	}
 }
