@@ -1,8 +1,12 @@
 package main
 
 import (
+	"bufio"
+	"bytes"
 	"errors"
 	"fmt"
+	"io"
+	"regexp"
 
 	"github.com/spf13/cobra"
 
@@ -25,6 +29,9 @@ func (a *app) deliverCommand() *cobra.Command {
 		Long: `Deliver a message from standard input to a user. As with LMTP, the address may name
 a mailbox as its detail: alice+lists@example.org.
 
+A first line of the form "From SENDER DATE", which some MTAs add, is dropped. For
+a user of a backend, the node must be running.
+
 Exit codes, as MTAs expect them: 0 delivered; 65 message too large; 67 no such
 user; 73 over quota, if the configuration makes this a permanent failure;
 75 try again later; 2 wrong usage.`,
@@ -32,11 +39,15 @@ user; 73 over quota, if the configuration makes this a permanent failure;
   imapd deliver alice+lists@example.org --from list@example.com < message.eml`,
 		Args: cobra.ExactArgs(1),
 		RunE: func(cmd *cobra.Command, args []string) error {
+			message, err := skipFromLine(a.stdin)
+			if err != nil {
+				return &exitError{exTempFail, fmt.Errorf("read the message: %w", err)}
+			}
 			s, err := a.control()
 			if err != nil { // for example after an upgrade, before the server has converted the store
 				return &exitError{exTempFail, fmt.Errorf("deliver to %s: %w", args[0], err)}
 			}
-			err = s.Deliver(s.ctx, args[0], from, a.stdin)
+			err = s.Deliver(s.ctx, args[0], from, message)
 			err = errors.Join(err, a.endControl())
 			if err == nil {
 				return nil
@@ -50,6 +61,28 @@ user; 73 over quota, if the configuration makes this a permanent failure;
 	}
 	cmd.Flags().StringVar(&from, "from", "", "sender's `address` for Return-Path (default: none)")
 	return cmd
+}
+
+// fromLine matches the line "From SENDER DATE" of the mbox format. A header field may have spaces
+// before its colon, so the sender must not begin with one.
+var fromLine = regexp.MustCompile(`^From \s*[^\s:].*\d:\d\d`)
+
+// maxFromLine is the largest length of such a line, in bytes.
+const maxFromLine = 64 << 10
+
+// skipFromLine returns the input without its first line, if that matches fromLine.
+func skipFromLine(input io.Reader) (io.Reader, error) {
+	rest := bufio.NewReaderSize(input, maxFromLine)
+	line, err := rest.ReadSlice('\n')
+	switch {
+	case err == io.EOF:
+		return bytes.NewReader(line), nil
+	case err != nil && err != bufio.ErrBufferFull:
+		return nil, err
+	case err == nil && fromLine.Match(line):
+		return rest, nil
+	}
+	return io.MultiReader(bytes.NewReader(bytes.Clone(line)), rest), nil
 }
 
 // deliverCode returns the exit code for an error. If a later attempt may succeed, the code means a
