@@ -34,7 +34,7 @@ const maxCommandLine = 64 << 10
 //   - it ends the connection for a drain and at shutdown;
 //   - it limits the length of lines in commands, but not in messages;
 //   - it finds the end of DATA after any line (see dataReader);
-//   - it accepts ORCPT, and addresses without a domain or with an empty local part.
+//   - it accepts the addresses and parameters that Dovecot and Cyrus accept (see adaptCommand).
 type conn struct {
 	net.Conn
 	srv   *Server
@@ -44,12 +44,12 @@ type conn struct {
 	work  ending.Work
 
 	// These belong to the goroutine that reads.
-	in      *bufio.Reader
-	pending []byte // the rest of the line that go-smtp is reading
-	via     string // see trace
-	orcpt   string // of the command that go-smtp is handling; empty: none
+	in       *bufio.Reader
+	pending  []byte    // the rest of the line that go-smtp is reading
+	via      string    // see trace
+	original arguments // of the command that go-smtp is handling
 
-	// inEnvelope means that a transaction has begun or may begin, and only MAIL and RCPT have followed.
+	// inEnvelope means that a transaction has begun or may begin, and only MAIL, RCPT and NOOP have followed.
 	inEnvelope atomic.Bool
 
 	mu      sync.Mutex
@@ -175,9 +175,9 @@ func (c *conn) readPending() error {
 	}
 	c.tapInput(part)
 	c.pending = part
-	c.orcpt = ""
+	c.original = arguments{}
 	if c.inEnvelope.Load() {
-		c.pending, c.orcpt = cutORCPT(qualifyCommand(part))
+		c.pending, c.original = adaptCommand(part)
 	}
 	return c.noteCommand(part)
 }

@@ -4,7 +4,6 @@ import (
 	"bufio"
 	"bytes"
 	"regexp"
-	"slices"
 	"strings"
 )
 
@@ -16,12 +15,25 @@ const (
 )
 
 var (
-	envelopeCommand    = regexp.MustCompile(`(?i)^(MAIL|RCPT) `)
-	unqualifiedCommand = regexp.MustCompile(`(?i)^((?:MAIL FROM|RCPT TO): *<[^<>@"\s]+)>`)
-	emptySender        = regexp.MustCompile(`(?i)^(MAIL FROM: *<)""@`)
-	// orcptCommand captures the text before ORCPT, and its value. A quoted address may look like it.
-	orcptCommand = regexp.MustCompile(`(?i)^(RCPT TO: *<(?:"(?:[^"\\]|\\.)*"|[^">])*>.*?) ORCPT=([^\x00- \x7f]+)`)
+	envelopeCommand = regexp.MustCompile(`(?i)^(MAIL |RCPT |NOOP\s)`)
+	// pathCommand captures the verb, the path without its source route, and the parameters.
+	pathCommand = regexp.MustCompile(`(?i)^(MAIL FROM|RCPT TO): *<` + sourceRoute + `(` + lenientPath + `)>(.*)\n`)
+	// backendParameter matches the parameters of RCPT that are passed on. Dovecot accepts ORCPT without
+	// announcing DSN. go-smtp would announce it, and MTAs would then expect notifications. IGNOREQUOTA is Cyrus's.
+	backendParameter = regexp.MustCompile(`(?i)^(ORCPT=[^\x00- \x7f]+|IGNOREQUOTA)$`)
 )
+
+const (
+	sourceRoute = `(?:@[^\s<>":]*:)?`
+	// lenientPath allows any text in which spaces and angle brackets are quoted or escaped.
+	lenientPath = `(?:"(?:[^"\\]|\\.)*"|\\.|[^\s<>])*`
+)
+
+// arguments are the parts of MAIL or RCPT that only another server needs.
+type arguments struct {
+	path       string // as the client has written it, without brackets and source route; empty: unknown
+	parameters []string
+}
 
 // readEnvelopeLine reads a line that is known to be no part of a message.
 func (c *conn) readEnvelopeLine() ([]byte, error) {
@@ -33,20 +45,46 @@ func (c *conn) readEnvelopeLine() ([]byte, error) {
 	return line, nil
 }
 
-// cutORCPT returns a command without its parameter ORCPT, and the parameter's value. Dovecot accepts
-// ORCPT without announcing DSN. go-smtp would announce it, and MTAs would then expect notifications.
-func cutORCPT(line []byte) (command []byte, value string) {
-	match := orcptCommand.FindSubmatch(line)
+// adaptCommand rewrites MAIL or RCPT for go-smtp, which refuses many forms that Dovecot or Cyrus accept.
+func adaptCommand(line []byte) ([]byte, arguments) {
+	match := pathCommand.FindStringSubmatch(string(line))
 	if match == nil {
-		return line, ""
+		return line, arguments{}
 	}
-	return slices.Concat(match[1], line[len(match[0]):]), string(match[2])
+	verb := strings.ToUpper(match[1])
+	isSender := verb == "MAIL FROM"
+	original := arguments{path: match[2]}
+	command := verb + ":<" + strictPath(unquote(original.path), isSender) + ">"
+	for parameter := range strings.FieldsFuncSeq(match[3], isSeparator) {
+		switch {
+		case isSender && strings.HasPrefix(strings.ToUpper(parameter), "AUTH="): // unused, so any value will do
+		case !isSender && backendParameter.MatchString(parameter):
+			original.parameters = append(original.parameters, parameter)
+		default:
+			command += " " + parameter
+		}
+	}
+	return []byte(command + "\r\n"), original
 }
 
-// qualifyCommand adds the placeholders that a MAIL or RCPT command needs.
-func qualifyCommand(line []byte) []byte {
-	line = emptySender.ReplaceAll(line, []byte("${1}"+placeholderLocalPart+"@"))
-	return unqualifiedCommand.ReplaceAll(line, []byte("${1}"+placeholderDomain+">"))
+func isSeparator(r rune) bool { return r == ' ' || r == '\r' }
+
+// strictPath formats an address with the quotes and placeholders that go-smtp needs.
+func strictPath(address string, isSender bool) string {
+	local, domain := splitAddress(address)
+	switch {
+	case address == "":
+		return ""
+	case domain == "" || domain == "@":
+		domain = placeholderDomain
+	case strings.ContainsAny(domain, " \t>"): // the @ was within quotes
+		local = address
+		domain = placeholderDomain
+	}
+	if local == "" && isSender {
+		local = placeholderLocalPart
+	}
+	return quote(local) + domain
 }
 
 // unqualifyReply removes the placeholders from a reply.
@@ -74,7 +112,7 @@ func unqualify(address string) string {
 // senderOf returns the reverse-path of go-smtp as the client has sent it, without quotes.
 func senderOf(address string) string {
 	if domain, isEmpty := strings.CutPrefix(address, placeholderLocalPart+"@"); isEmpty {
-		return "@" + domain
+		return unqualify("@" + domain)
 	}
 	return unqualify(address)
 }

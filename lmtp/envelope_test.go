@@ -58,3 +58,50 @@ func TestForwardORCPT(t *testing.T) {
 		t.Errorf("%q", got)
 	}
 }
+
+func TestForwardUnusualPaths(t *testing.T) {
+	for _, c := range []struct{ from, wantFrom, to, wantTo string }{
+		{"<\"j\xf6rg\"@example.net>", "<\"j\xf6rg\"@example.net>", `<"alice">`, "<alice>"},
+		{`<"a b">`, `<"a b">`, "<@relay.example:alice>", "<alice>"},
+		{`<"a@b> c">`, `<"a@b> c">`, "<alice+a..b@example.org>", "<alice+a..b>"},
+		{`<a\ b@example.net>`, `<"a b"@example.net>`, `<alice+a\ b@example.org>`, `<alice+a\ b>`},
+		{"<@relay.example:a>", "<a>", `<"alice+a@b"@example.org>`, `<"alice+a@b">`},
+		{"<a@> AUTH=root", "<a>", "<alice@> IGNOREQUOTA", "<alice> IGNOREQUOTA"},
+	} {
+		far := script(t, nil, nil)
+		d := forwardingTo(t, Route{Address: far.address, User: "alice"}).talk(t)
+		d.send("LHLO x\r\nNOOP\r\nMAIL FROM:%s\r\nRCPT TO:%s\r\n", c.from, c.to)
+		for range 4 {
+			d.expect("250 ")
+		}
+		want := "MAIL FROM:" + c.wantFrom + "\r\nRCPT TO:" + c.wantTo + "\r\n"
+		if got := far.received(); !strings.HasSuffix(got, want) {
+			t.Errorf("the backend got %q, want %q", got, want)
+		}
+	}
+}
+
+// TestQuotedControlCharacters: a path that is passed on as written must not hide any.
+func TestQuotedControlCharacters(t *testing.T) {
+	d := newTestServer(t, nil).talk(t)
+	d.say("LHLO x", "250 ")
+	for _, from := range []string{"\"a\rb\"", "\"a\"\\\r@example.net", "\"a@b\tc\"", "\"a\"@b\x00"} {
+		d.say("MAIL FROM:<"+from+">", "553 ")
+	}
+}
+
+// TestManyInvalidRecipients: the valid one gets the mail, and the backend never sees many errors in a row.
+func TestManyInvalidRecipients(t *testing.T) {
+	const invalid = "RCPT TO:<carol@example.org>"
+	far := script(t, nil, map[string]string{invalid: "500 5.5.2 Invalid command syntax"})
+	d := forwardingTo(t, Route{Address: far.address}).talk(t)
+	d.begin("alice@example.org")
+	for range 3 * maxSyntaxErrors {
+		d.say(invalid, "500 ")
+	}
+	d.say("DATA", "354 ")
+	d.say(".", "250 ")
+	if got := strings.Count(far.received(), "NOOP"); got != 2 {
+		t.Errorf("the backend got %d NOOPs, want 2", got)
+	}
+}

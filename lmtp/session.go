@@ -37,6 +37,7 @@ type session struct {
 type transaction struct {
 	open       bool // MAIL was accepted
 	from       string
+	fromPath   string // see arguments.path
 	helo       string
 	via        string // see trace
 	utf8       bool
@@ -98,6 +99,7 @@ func (s *session) Mail(from string, o *smtp.MailOptions) error {
 		return s.conn.refuseWork()
 	}
 	s.tx = transaction{open: true, from: from, helo: s.smtp.Hostname(), via: s.conn.via, utf8: o.UTF8, hops: hops{}}
+	s.tx.fromPath = s.conn.original.path
 	s.conn.inEnvelope.Store(true)
 	return nil
 }
@@ -143,12 +145,12 @@ func (s *session) awaitRecipient(to string) (recipient, error) {
 func (s *session) tryRecipient(to string) (recipient, error) {
 	ctx, visit := s.srv.o.Gate.Delivery(s.ctx)
 	tx := s.transaction()
-	envelope := trace{from: tx.from, utf8: tx.utf8, via: tx.via}
+	envelope := trace{from: tx.from, fromPath: tx.fromPath, utf8: tx.utf8, via: tx.via}
 	r, err := s.srv.resolveIn(ctx, envelope, to)
 	r.visit = visit
 	s.conn.tap().Recipient(r.User.Name) // the address may be an alias
 	r.client = s.conn
-	r.orcpt = s.conn.orcpt
+	r.original = s.conn.original
 	if err == nil && r.route != nil {
 		err = tx.hops.add(s.ctx, s.srv, envelope, r)
 	} else if err == nil && s.srv.o.Full != nil && !r.Room {

@@ -19,6 +19,8 @@ type trace struct {
 	host string
 	utf8 bool // the client has requested SMTPUTF8
 	when time.Time
+
+	fromPath string // see arguments.path
 }
 
 func (s *Server) newTrace(from, helo string, peer net.Addr) trace {
@@ -63,22 +65,6 @@ func literal(a *net.TCPAddr) string {
 		return "IPv6:" + a.IP.String()
 	}
 	return a.IP.String()
-}
-
-// path formats a mail address. It quotes the local part if necessary (RFC 5321 §4.1.2), since
-// go-smtp has removed quotes.
-func path(address string) string {
-	i := strings.LastIndexByte(address, '@')
-	if i < 0 {
-		i = len(address)
-	}
-	local := address[:i]
-	isDotString := !strings.ContainsAny(local, ` "(),:;<>@[\]`) && !strings.Contains("."+local+".", "..")
-	if address == "" || isDotString {
-		return address
-	}
-	quoted := strings.NewReplacer(`\`, `\\`, `"`, `\"`).Replace(local)
-	return `"` + quoted + `"` + address[i:]
 }
 
 // token replaces the characters of a host name that are not allowed in a header field.
