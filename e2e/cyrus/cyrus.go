@@ -43,6 +43,8 @@ type Config struct {
 	AppleTopic string
 	// MaxChild limits the connections; 0: 500. Debian's package has PackagedMaxChild.
 	MaxChild int
+	// LMTP adds that service, without authentication.
+	LMTP bool
 }
 
 // PackagedMaxChild is the limit of IMAP processes in Debian's cyrus.conf.
@@ -55,6 +57,7 @@ const Admin = "cyrus"
 type Server struct {
 	*testhost.Process
 	IMAP string // host:port, plain
+	LMTP string // host:port; only with Config.LMTP
 	dir  string
 }
 
@@ -87,7 +90,8 @@ var cyrusConf = template.Must(template.New("cyrus.conf").Parse(`START {
 }
 SERVICES {
   imap cmd="{{.Programs}}/imapd -C {{.Dir}}/imapd.conf" listen="{{.Addr}}" prefork=1 maxchild={{.MaxChild}}
-}
+{{if .LMTP}}  lmtp cmd="{{.Programs}}/lmtpd -a -C {{.Dir}}/imapd.conf" listen="{{.LMTP}}" prefork=1
+{{end}}}
 EVENTS {
 }
 `))
@@ -116,6 +120,12 @@ func (s *Server) start(ctx context.Context, c Config) (err error) {
 	if s.IMAP, err = testhost.FreeAddr(); err != nil {
 		return err
 	}
+	if c.LMTP {
+		s.LMTP, err = testhost.FreeAddr()
+		if err != nil {
+			return err
+		}
+	}
 	owner, err := user.Current()
 	if err == nil && owner.Uid == "0" { // started by root, Cyrus changes to this user
 		owner, err = user.Lookup("mail")
@@ -130,9 +140,9 @@ func (s *Server) start(ctx context.Context, c Config) (err error) {
 		}
 	}
 	values := struct {
-		Dir, User, Addr, Programs, AppleTopic string
-		MaxChild                              int
-	}{s.dir, owner.Username, s.IMAP, Folder + "/usr/lib/cyrus/bin", c.AppleTopic, cmp.Or(c.MaxChild, 500)}
+		Dir, User, Addr, LMTP, Programs, AppleTopic string
+		MaxChild                                    int
+	}{s.dir, owner.Username, s.IMAP, s.LMTP, Folder + "/usr/lib/cyrus/bin", c.AppleTopic, cmp.Or(c.MaxChild, 500)}
 	for _, file := range []*template.Template{imapdConf, cyrusConf} {
 		var text bytes.Buffer
 		if err := file.Execute(&text, values); err != nil {
