@@ -25,10 +25,13 @@ var ErrBackwards = errors.New("mailbox has gone back in time")
 
 const (
 	// maxChangeRanges bounds the ranges of UIDs in a Change. A larger Change is Truncated, since a
-	// Snapshot is shorter.
-	maxChangeRanges = 4096
+	// Snapshot is shorter. There is room for all messages that a STORE changes in one round trip, because
+	// after a Snapshot clients get the flags of the whole mailbox.
+	maxChangeRanges = 1 << 16
+	// maxMergedRanges is that bound for a Change that combines several commits.
+	maxMergedRanges = 4096
 	// maxLogRanges bounds the ranges in a mirror's log, at eight octets each.
-	maxLogRanges = 4 * maxChangeRanges
+	maxLogRanges = 4 * maxMergedRanges
 )
 
 // Options describe the mailbox of a Mirror.
@@ -351,6 +354,10 @@ func (m *Mirror) ChangesSince(since mailbox.ModSeq) (*mailbox.Change, bool) {
 		return c, true
 	}
 	c.Merged = len(missing) > 1
+	limit := maxChangeRanges
+	if c.Merged {
+		limit = maxMergedRanges
+	}
 	var touched, gone imap.UIDSet
 	for _, e := range missing {
 		touched, gone = append(touched, e.touched...), append(gone, e.gone...)
@@ -358,12 +365,12 @@ func (m *Mirror) ChangesSince(since mailbox.ModSeq) (*mailbox.Change, bool) {
 	c.Expunged = uidset.Merge(gone)
 	g := NewGrouping(missing[0].from)
 	for e := range m.messages.within(uidset.Merge(touched)...) {
-		if g.ranges > maxChangeRanges {
+		if g.ranges > limit {
 			break
 		}
 		g.Add(e.uid, m.messages.flags.list[e.flagSet&^changed])
 	}
-	if g.ranges+len(c.Expunged) > maxChangeRanges {
+	if g.ranges+len(c.Expunged) > limit {
 		return nil, false
 	}
 	c.Added, c.Flags = g.Added, g.Flags

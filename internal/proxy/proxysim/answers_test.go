@@ -103,6 +103,32 @@ func TestLargeSilentStore(t *testing.T) {
 	})
 }
 
+// Neighbouring messages have different flags, so that a Change needs a range for each. Another client
+// changes one that is not part of the command.
+func TestLargeStoreOfMixedFlags(t *testing.T) {
+	if testing.Short() {
+		t.Skip("thousands of messages are slow under the race detector")
+	}
+	atDistance(t, "UID STORE", func(t *testing.T, r *pipelineRun) {
+		r.admin.run("SELECT Lists")
+		r.admin.run(`STORE 2 +FLAGS (\Answered)`)
+		for range 12 {
+			r.admin.run("COPY 2:* Lists")
+		}
+		r.sender.run("SELECT Lists")
+		r.backend.locked(func() {
+			r.backend.beforeCommand["UID STORE"] = func() { r.admin.run(`STORE 1 +FLAGS (\Draft)`) }
+		})
+		got, _ := r.sender.responses(`STORE 2:* +FLAGS (\Flagged)`)
+		elapse(5 * time.Second)
+		later, _ := r.sender.responses("NOOP")
+		count := countAnswers(append(got, later...), "FETCH")
+		if want := len(r.uidsOf("Lists")); count != want {
+			t.Errorf("got %d responses, want one for each of %d messages", count, want)
+		}
+	})
+}
+
 // The backend reports another client's change together with the effect of the command.
 func TestSilentStoreBesideForeignChange(t *testing.T) {
 	atDistance(t, "UID STORE", func(t *testing.T, r *pipelineRun) {
