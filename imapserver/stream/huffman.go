@@ -82,12 +82,21 @@ func (h *huffman) decode(next uint64, nbits uint) (sym int, n uint) {
 	return 0, 0
 }
 
-// fixed returns the fixed codes, for blocks without codes of their own (RFC 1951 §3.2.6).
-var fixed = sync.OnceValues(func() (lit, dist huffman) {
+// blockCodes are the codes of a compressed block. They are passed by pointer: a copy would enlarge
+// the stack of each idle connection.
+type blockCodes struct {
+	lit  huffman // of literals and lengths
+	dist huffman // of distances
+}
+
+// fixedCodes returns the codes for blocks without codes of their own (RFC 1951 §3.2.6). All
+// inflaters share them.
+var fixedCodes = sync.OnceValue(func() *blockCodes {
 	lengths := func(symbols int, bits uint8) []uint8 { return slices.Repeat([]uint8{bits}, symbols) }
-	lit.init(slices.Concat(lengths(144, 8), lengths(112, 9), lengths(24, 7), lengths(8, 8)))
-	dist.init(lengths(32, 5))
-	return lit, dist
+	codes := new(blockCodes)
+	codes.lit.init(slices.Concat(lengths(144, 8), lengths(112, 9), lengths(24, 7), lengths(8, 8)))
+	codes.dist.init(lengths(32, 5))
+	return codes
 })
 
 // codeOrder is the order in which a block lists the lengths of the codes that encode all other code
@@ -148,7 +157,11 @@ func (i *inflater) readCodes() error {
 			lengths[at] = value
 		}
 	}
-	if lengths[256] == 0 || !i.lit.init(lengths[:nlit]) || !i.dist.init(lengths[nlit:nlit+ndist]) {
+	if i.dynamic == nil {
+		i.dynamic = new(blockCodes)
+	}
+	i.codes = i.dynamic
+	if lengths[256] == 0 || !i.codes.lit.init(lengths[:nlit]) || !i.codes.dist.init(lengths[nlit:nlit+ndist]) {
 		return errDeflate // without a code for symbol 256, the block could not end
 	}
 	return nil

@@ -8,6 +8,7 @@ import (
 	"io"
 	"math/rand/v2"
 	"os"
+	"slices"
 	"testing"
 )
 
@@ -72,6 +73,66 @@ func TestInflate(t *testing.T) {
 		got, err := io.ReadAll(newInflater(&b))
 		if err != nil || !bytes.Equal(got, plain) {
 			t.Errorf("level %d: %d bytes, %v", level, len(got), err)
+		}
+	}
+}
+
+// TestWindowGrowsAndWraps sends flushed pieces that repeat earlier data at all distances.
+func TestWindowGrowsAndWraps(t *testing.T) {
+	for _, pieceSize := range []int{37, firstWindowSize, firstWindowSize + 1, windowSize - 1, windowSize} {
+		plain := repetitiveData(rand.New(rand.NewPCG(1, uint64(pieceSize))), 3*windowSize)
+		sent := new(feed)
+		w, err := flate.NewWriter(sent, flate.BestCompression)
+		if err != nil {
+			t.Fatal(err)
+		}
+		i := newInflater(sent)
+		total := 0
+		for piece := range slices.Chunk(plain, pieceSize) {
+			w.Write(piece)
+			w.Flush()
+			got := make([]byte, len(piece))
+			if _, err := io.ReadFull(i, got); err != nil || !bytes.Equal(got, piece) {
+				t.Fatalf("%d bytes at %d: got %.20x, %v; want %.20x", len(piece), total, got, err, piece)
+			}
+			total += len(piece)
+			limit := min(max(2*total, firstWindowSize), windowSize)
+			if cap(i.window) > limit {
+				t.Fatalf("after %d bytes: got a window of %d, want at most %d", total, cap(i.window), limit)
+			}
+		}
+	}
+}
+
+// repetitiveData returns at least size bytes: random ones, and copies from anywhere in the window.
+func repetitiveData(r *rand.Rand, size int) []byte {
+	var data []byte
+	for len(data) < size {
+		data = binary.BigEndian.AppendUint64(data, r.Uint64())
+		farthest := min(len(data), windowSize)
+		for _, distance := range []int{farthest, 1 + r.IntN(farthest)} {
+			for range r.IntN(40) {
+				data = append(data, data[len(data)-distance])
+			}
+		}
+	}
+	return data
+}
+
+// TestMatchBeforeStart sends a match that refers to data which the inflater has never got.
+func TestMatchBeforeStart(t *testing.T) {
+	dictionary := []byte("a UID FETCH 1:* (FLAGS)")
+	for _, before := range []int{0, 1, firstWindowSize} {
+		var sent bytes.Buffer
+		w, err := flate.NewWriterDict(&sent, flate.BestCompression, dictionary)
+		if err != nil {
+			t.Fatal(err)
+		}
+		w.Write(make([]byte, before))
+		w.Write(bytes.Repeat(dictionary, 10))
+		w.Close()
+		if _, err := io.ReadAll(newInflater(&sent)); err != errDeflate {
+			t.Errorf("after %d bytes: got %v, want %v", before, err, errDeflate)
 		}
 	}
 }
