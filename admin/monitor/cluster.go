@@ -40,7 +40,9 @@ func collectCluster(e emitter, s cluster.Stats) {
 	e.gauge("gossip_queued", "Broadcasts waiting to be sent.", float64(s.GossipQueued))
 
 	for _, p := range s.Peers {
-		e.boolean("lane_sending", "1 while the stream to the peer is open.", p.Connected, "peer", p.Name)
+		e.boolean("lane_sending",
+			"1 while the stream to the peer is open. A former member keeps its series only while it counts as missing.",
+			p.Connected, "peer", p.Name)
 		e.boolean("lane_receiving", "1 while the stream from the peer is open.", p.Receiving, "peer", p.Name)
 		e.counter("lane_connects_total", "Times that the stream to the peer was opened.", p.Connects, "peer", p.Name)
 		e.gauge("lane_round_trip_seconds",
