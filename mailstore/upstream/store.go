@@ -93,6 +93,7 @@ type Store struct {
 	boxes    map[mailbox.ID][]*box // of all sessions, by box.ID
 	tracked  map[mailbox.ID]*box   // by box.trackedID
 	watches  map[mailbox.ID]int    // calls of Watch, by either kind of ID
+	scopes   map[trackerScope]int  // the same calls, by the scopes of their IDs
 	closing  bool                  // Close has begun
 	closed   bool
 
@@ -115,6 +116,7 @@ func Open(o StoreOptions) *Store {
 		boxes:    map[mailbox.ID][]*box{},
 		tracked:  map[mailbox.ID]*box{},
 		watches:  map[mailbox.ID]int{},
+		scopes:   map[trackerScope]int{},
 	}
 	s.SetServers(o.Servers)
 	s.election = election.New(election.Options{

@@ -19,6 +19,7 @@ func (s *Store) countWatch(id mailbox.ID, delta int) {
 	if s.watches[id] == 0 {
 		delete(s.watches, id)
 	}
+	s.countScope(scopeOf(id), delta)
 	if b := s.tracked[id]; b != nil {
 		s.adjustWatcher(b)
 	}
