@@ -49,6 +49,7 @@ func newRoamingUser(t *testing.T, hidden []string) *roamingUser {
 		nodes:     1,
 		hidden:    hidden,
 		dovecot:   true, // so each address has a credential of its own
+		addresses: true,
 		roundTrip: time.Millisecond,
 		clients:   []profile{{secret: u.secret, mailbox: "INBOX"}},
 	}, true)

@@ -123,6 +123,7 @@ type scenario struct {
 	// also reports mod-sequences as Dovecot does.
 	dovecot    bool
 	courier    bool          // the backend greets like Courier
+	addresses  bool          // nodes know the addresses of their clients
 	noWebhooks bool          // see upstream.StoreOptions
 	noTrust    bool          // the backend checks each login, and a node closes an account with its last client
 	roundTrip  time.Duration // to the backend
