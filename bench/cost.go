@@ -2,6 +2,7 @@ package main
 
 import (
 	"github.com/starling-mail/starling/e2e/dovecot"
+	"github.com/starling-mail/starling/e2e/nginx"
 	"github.com/starling-mail/starling/e2e/node"
 )
 
@@ -21,7 +22,7 @@ func proxyCost(imapd string) []scene {
 	}
 	peers := []peer{
 		clusterNode("Starling", "track"),
-		nginxPeer(""),
+		nginxPeerWith(nginx.Config{LogLogins: true}),
 		clusterNode("Starling, relay", "relay"),
 		dovecotPeer(dovecotProxy, dovecot.Config{}),
 	}

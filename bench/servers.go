@@ -225,14 +225,16 @@ var (
 
 // nginxPeer measures nginx as a proxy. The default buffer takes less memory, but is many times slower.
 // nginx has no LMTP, so mail goes directly to the server.
-func nginxPeer(buffer string) peer {
+func nginxPeer(buffer string) peer { return nginxPeerWith(nginx.Config{Buffer: buffer}) }
+
+// nginxPeerWith measures nginx with a configuration, to which it adds the backend.
+func nginxPeerWith(c nginx.Config) peer {
 	return peer{name: "nginx", start: func(ctx context.Context, users int, behind backend) (*server, error) {
-		n, err := nginx.Start(ctx, nginx.Config{
-			Upstream:   behind.imap,
-			UpstreamCA: behind.caFile,
-			Clients:    max(clientLimit, users),
-			Buffer:     buffer,
-		})
+		c := c
+		c.Upstream = behind.imap
+		c.UpstreamCA = behind.caFile
+		c.Clients = max(clientLimit, users)
+		n, err := nginx.Start(ctx, c)
 		if err != nil {
 			return nil, err
 		}

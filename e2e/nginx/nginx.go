@@ -43,6 +43,9 @@ events {
   worker_connections {{.Connections}};
 }
 mail {
+{{- if .LogLogins}}
+  error_log stderr info;
+{{- end}}
   auth_http http://{{.Auth}}/;
   imap_capabilities IMAP4rev1 IDLE ENABLE LITERAL+ UIDPLUS MOVE CONDSTORE QRESYNC ESEARCH;
   proxy on;
@@ -114,6 +117,8 @@ type Config struct {
 	Buffer string
 	// Auth, if set, answers nginx's questions about logins, instead of Upstream.
 	Auth http.Handler
+	// LogLogins raises the log level of the mail module to info, the first that has logins.
+	LogLogins bool
 }
 
 // Start starts nginx and returns when it accepts connections. The caller must Close it.
@@ -174,7 +179,7 @@ func (s *Server) start(ctx context.Context, c Config) (err error) {
 	err = conf.Execute(f, map[string]any{
 		"Module": module, "Dir": s.dir, "Auth": ln.Addr(), "IMAP": s.IMAP, "IMAPS": s.IMAPS, "Cert": cert, "Key": key,
 		"StreamModule": streamModule, "Target": target, "Upstream": c.Upstream, "UpstreamCA": c.UpstreamCA,
-		"Connections": connections + 100, "Files": connections + 200, "Buffer": c.Buffer,
+		"Connections": connections + 100, "Files": connections + 200, "Buffer": c.Buffer, "LogLogins": c.LogLogins,
 	})
 	if err := errors.Join(err, f.Close()); err != nil {
 		return err

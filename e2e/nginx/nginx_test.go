@@ -3,7 +3,9 @@ package nginx_test
 import (
 	"crypto/tls"
 	"io"
+	"strings"
 	"testing"
+	"time"
 
 	"github.com/emersion/go-imap/v2/imapclient"
 
@@ -21,7 +23,7 @@ func TestProxies(t *testing.T) {
 	if _, err := behind.Doveadm(t.Context(), "Subject: here\r\n\r\nmail\r\n", "save", "-u", "ada"); err != nil {
 		t.Fatalf("%v\n%s", err, behind.Log())
 	}
-	n, err := nginx.Start(t.Context(), nginx.Config{Upstream: behind.IMAP, Clients: 10})
+	n, err := nginx.Start(t.Context(), nginx.Config{Upstream: behind.IMAP, Clients: 10, LogLogins: true})
 	closeAtEnd(t, n, err)
 	d, err := dovecot.Start(t.Context(), dovecot.Config{Proxy: behind.IMAP})
 	closeAtEnd(t, d, err)
@@ -56,6 +58,12 @@ func TestProxies(t *testing.T) {
 				t.Error("a wrong password was accepted")
 			}
 		})
+	}
+	if err := n.Stop(time.Minute); err != nil { // so that its log is complete
+		t.Fatal(err)
+	}
+	if !strings.Contains(n.Log(), "client logged in") {
+		t.Errorf("got this log of nginx, want one with logins:\n%s", n.Log())
 	}
 }
 
