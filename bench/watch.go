@@ -24,6 +24,8 @@ const (
 	// The numbers of mails for a median. Slow paths get few.
 	manyMails = 21
 	fewMails  = 5
+	// mailPause lets the node return to IDLE. Dovecot reports mail at once if it arrives before that.
+	mailPause = 300 * time.Millisecond
 )
 
 // watching measures accounts on Dovecot that one node watches without clients.
@@ -229,7 +231,7 @@ func (l *watchLab) median(ctx context.Context, lmtp, user string, count int) (fl
 	defer c.Close()
 	var times []float64
 	for range count {
-		time.Sleep(100 * time.Millisecond)
+		time.Sleep(mailPause)
 		l.mails++
 		err := c.Send(fmt.Sprintf("Subject: mail %d\r\n\r\ntext\r\n", l.mails), user)
 		if err != nil {
