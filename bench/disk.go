@@ -117,7 +117,7 @@ func restingUse(ctx context.Context, on *server) (int64, error) {
 	return on.disk(ctx)
 }
 
-// diskUse returns the bytes that the files in a folder take. A file with several names counts once.
+// diskUse returns the bytes that the files in a directory take. A file with several names counts once.
 func diskUse(dir string) (size int64, err error) {
 	seen := map[uint64]bool{}
 	err = filepath.WalkDir(dir, func(path string, _ fs.DirEntry, err error) error {
@@ -137,7 +137,7 @@ func diskUse(dir string) (size int64, err error) {
 	return size, err
 }
 
-// databaseUse returns the bytes of a database without its log, and of the folder with its blobs.
+// databaseUse returns the bytes of a database without its log, and of the directory with its blobs.
 func databaseUse(db *pgtest.Server, dir string) (int64, error) {
 	out, err := db.Tool("psql", "-XAtc", "SELECT pg_database_size('postgres')", "postgres").Output()
 	if err != nil {

@@ -182,7 +182,7 @@ func (rec *record) blocks(all []section) map[string]string {
 // shortLists matches the lists of numbers in indented JSON, which need no line for each number.
 var shortLists = regexp.MustCompile(`\[[^\[\]]*\]`)
 
-// publish adds the results of one section to docs/performance.json below the folder root, and writes
+// publish adds the results of one section to docs/performance.json below the directory root, and writes
 // the tables between their markers in docs and the README. Other figures stay as they are.
 func publish(root string, all []section, name string, about measured, r results) error {
 	rec, err := readRecord(root)

@@ -38,7 +38,7 @@ func (f *sqliteFile) open(unwritten bool) (*sql.DB, error) {
 }
 
 // needsWriting reports whether SQLite could not read the file without writing. This is so in WAL
-// mode if no other program has opened the file, and Starling may not write to its folder. Readers
+// mode if no other program has opened the file, and Starling may not write to its directory. Readers
 // need the files -wal and -shm beside it, which the last program deletes.
 func (f *sqliteFile) needsWriting(err error) bool {
 	e, ok := errors.AsType[*sqlite.Error](err)

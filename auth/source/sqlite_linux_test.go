@@ -12,7 +12,7 @@ import (
 	"github.com/starling-mail/starling/auth"
 )
 
-// TestReadOnlyWAL reads a database in WAL mode from a folder in which Starling may not write, while
+// TestReadOnlyWAL reads a database in WAL mode from a directory in which Starling may not write, while
 // another program has opened it, and afterwards.
 func TestReadOnlyWAL(t *testing.T) {
 	dir := t.TempDir()
@@ -66,7 +66,7 @@ func TestReadOnlyWAL(t *testing.T) {
 	}
 }
 
-// mayWrite gives the calling goroutine the right to write to a folder, or takes it.
+// mayWrite gives the calling goroutine the right to write to a directory, or takes it.
 func mayWrite(t *testing.T, dir string, may bool) {
 	t.Helper()
 	user, mode := 65534, os.FileMode(0o555)
@@ -75,7 +75,7 @@ func mayWrite(t *testing.T, dir string, may bool) {
 	}
 	setUser := func() {
 		if os.Getuid() != 0 {
-			return // the mode of the folder is enough
+			return // the mode of the directory is enough
 		}
 		if _, _, errno := syscall.RawSyscall(syscall.SYS_SETFSUID, uintptr(user), 0, 0); errno != 0 { // only for this thread
 			t.Fatal(errno)

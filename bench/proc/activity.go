@@ -15,7 +15,7 @@ type Activity struct {
 	WakeUps int64 // voluntary context switches
 }
 
-// Threads has the total Activity of each thread that exists at one moment, by its folder in /proc.
+// Threads has the total Activity of each thread that exists at one moment, by its directory in /proc.
 type Threads map[string]Activity
 
 // MeasureThreads measures the processes in roots and all their descendants.
@@ -33,7 +33,7 @@ func MeasureThreads(roots []int) Threads {
 	return all
 }
 
-// runTime returns the CPU time of the thread with this folder in /proc.
+// runTime returns the CPU time of the thread with this directory in /proc.
 func runTime(thread string) time.Duration {
 	text, _ := os.ReadFile(filepath.Join(thread, "schedstat"))
 	first, _, _ := strings.Cut(string(text), " ")

@@ -1,6 +1,6 @@
 // Package cyrus starts Debian's Cyrus IMAP on a free loopback port, with its own users and mail in
-// a temporary folder. Debian's package of Cyrus cannot be installed together with Dovecot's. So
-// Cyrus runs from the folder to which scripts/install-test-packages unpacks it.
+// a temporary directory. Debian's package of Cyrus cannot be installed together with Dovecot's. So
+// Cyrus runs from the directory to which scripts/install-test-packages unpacks it.
 package cyrus
 
 import (
@@ -183,7 +183,7 @@ func (s *Server) SetPassword(ctx context.Context, name, password string) error {
 	return nil
 }
 
-// giveTo makes a user the owner of the server's folder and of everything in it.
+// giveTo makes a user the owner of the server's directory and of everything in it.
 func (s *Server) giveTo(owner *user.User) error {
 	uid, _ := strconv.Atoi(owner.Uid)
 	gid, _ := strconv.Atoi(owner.Gid)

@@ -199,7 +199,7 @@ func sendTo(upstream string) http.Handler {
 	})
 }
 
-// Close stops nginx and removes its folder.
+// Close stops nginx and removes its directory.
 func (s *Server) Close() error {
 	var errs []error
 	if s.Process != nil {

@@ -10,7 +10,7 @@ import (
 // A backup is a copy of the store of a stopped node.
 type backup string
 
-// isStoreFile reports whether a file or folder of the data directory belongs to the store.
+// isStoreFile reports whether a file or directory of the data directory belongs to the store.
 func isStoreFile(name string) bool { return strings.HasPrefix(name, "mail.db") || name == "blobs" }
 
 func copyStore(t *testing.T, from, to string) {

@@ -28,7 +28,7 @@ import (
 // has a message that is probably a copy, but may be the only one. The user gets it in the mailbox keptName.
 // Until the switch it waits in a file, because a copier for 0.7.0 would delete that mailbox.
 
-// unprovenExtension is that of the folder with the files of a user.
+// unprovenExtension is that of the directory with the files of a user.
 const unprovenExtension = ".kept"
 
 // splitUnproven divides foreign mail. The source has had the UID of an unproven copy, or lacks its mailbox.
@@ -83,7 +83,7 @@ func (r *run) saveUnproven(ctx context.Context) error {
 // savedName is the format of a file's name: the date of the message, and a random text.
 const savedName = "%d_%s"
 
-// saveFile creates a file durably. Package atomicfile would list the whole folder for each one.
+// saveFile creates a file durably. Package atomicfile would list the whole directory for each one.
 func saveFile(path string, text io.Reader) error {
 	f, err := os.OpenFile(path+".part", os.O_WRONLY|os.O_CREATE|os.O_EXCL, 0o600)
 	if err != nil {

@@ -134,7 +134,7 @@ func (a *accountWatcher) finishPoll(p *statusPoll, begun time.Time) []report {
 		stateUnknown := status == nil && m.name != p.keepSelected
 		if stateUnknown {
 			// Only a resync can find out whether the mailbox has changed or is gone.
-			m.remind(nil)
+			m.scheduleResync(nil)
 		}
 	}
 

@@ -324,7 +324,7 @@ func (a *accountWatcher) deliver(reports ...report) {
 	for _, r := range reports {
 		for _, m := range members {
 			if (r.name == "" || r.name == m.name) && !m.knows(r.status) {
-				m.remind(nil)
+				m.scheduleResync(nil)
 			}
 		}
 		for _, sub := range subscribers {

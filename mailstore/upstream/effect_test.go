@@ -22,7 +22,7 @@ func TestEffectFollowsKnownModSeq(t *testing.T) {
 		"unknown message": {5, 11, false},
 		"other message":   {1, 11, false},
 	} {
-		w := flagWriter{native: true, known: nativeState{modseq: 10, uidNext: 5}, uids: uidRange(3, 9), rows: []conn.Row{{UID: c.uid, ModSeq: c.modseq, HasFlags: true}}}
+		w := flagWriter{native: true, stateBefore: nativeState{modseq: 10, uidNext: 5}, uids: uidRange(3, 9), rows: []conn.Row{{UID: c.uid, ModSeq: c.modseq, HasFlags: true}}}
 		e, _ := w.effect(&box{}, 0)
 		same(t, name, e != nil, c.want)
 	}
@@ -45,7 +45,7 @@ func TestEffectOfSeveralSteps(t *testing.T) {
 		"an expunge was reported":  {[]mailbox.ModSeq{11, 12, 13}, 0, 0},
 		"a later step is reported": {[]mailbox.ModSeq{11, 12}, 13, 0},
 	} {
-		w := flagWriter{native: true, known: nativeState{modseq: 10, uidNext: 9}, uids: uidRange(1, 8)}
+		w := flagWriter{native: true, stateBefore: nativeState{modseq: 10, uidNext: 9}, uids: uidRange(1, 8)}
 		for i, modseq := range c.modseqs {
 			w.rows = append(w.rows, conn.Row{UID: imap.UID(i + 1), ModSeq: modseq, HasFlags: true})
 		}

@@ -135,7 +135,7 @@ func (a *accountWatcher) checkAll() {
 		if m.name != mailbox.Inbox && a.polls(m) {
 			poll = true
 		} else {
-			m.remind(nil)
+			m.scheduleResync(nil)
 		}
 	}
 	if poll {

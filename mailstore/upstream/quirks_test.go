@@ -249,7 +249,7 @@ func TestStoreEffect(t *testing.T) {
 		modSeq mailbox.ModSeq
 		clear  bool
 	}{{2, 6, true}, {2, 7, false}, {2, 0, false}, {1, 6, false}, {10, 6, false}} {
-		w := flagWriter{uids: uidRange(2, 10), native: true, known: nativeState{modseq: 5, uidNext: 10}, rows: []conn.Row{{UID: c.uid, ModSeq: c.modSeq, HasFlags: true}}}
+		w := flagWriter{uids: uidRange(2, 10), native: true, stateBefore: nativeState{modseq: 5, uidNext: 10}, rows: []conn.Row{{UID: c.uid, ModSeq: c.modSeq, HasFlags: true}}}
 		if e, clear := w.effect(&box{}, 0); clear != c.clear || (e != nil) != c.clear {
 			t.Errorf("UID %d with mod-sequence %d: %+v, %v", c.uid, c.modSeq, e, clear)
 		}

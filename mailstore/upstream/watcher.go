@@ -219,8 +219,8 @@ func (w *mailboxWatcher) await(ctx context.Context, r resyncRequest) resyncResul
 	return resyncResult{err: unavailable(context.Cause(ctx))}
 }
 
-// remind makes the watcher resync and check messages that clients have written, but does not wait.
-func (w *mailboxWatcher) remind(written imap.UIDSet) {
+// scheduleResync makes the watcher resync and check messages that clients have written, but does not wait.
+func (w *mailboxWatcher) scheduleResync(written imap.UIDSet) {
 	w.request(resyncRequest{urgency: urgent, written: written})
 }
 
@@ -332,7 +332,7 @@ func (w *mailboxWatcher) announceAgain() {
 	w.announced = false
 	w.mu.Unlock()
 	if announced {
-		w.remind(nil)
+		w.scheduleResync(nil)
 	}
 }
 

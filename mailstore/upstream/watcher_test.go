@@ -169,7 +169,7 @@ func (s *scriptedServer) startWatcher(h host, b *box, f syncer) *mailboxWatcher 
 	w := newMailboxWatcher(h, s.store.useAccountWatcher(b.session), b, f)
 	w.selected = true
 	b.setWatcher(w)
-	w.remind(nil) // as a tracker does
+	w.scheduleResync(nil) // as a tracker does
 	w.start(new(sync.WaitGroup))
 	return w
 }

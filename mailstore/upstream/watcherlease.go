@@ -309,7 +309,7 @@ func (w *mailboxWatcher) backOff(err error) {
 	w.cancelTicket() // nobody would use its connection
 	c.failedAt = time.Now()
 	c.retryAt = c.failedAt.Add(max(w.noteFailure(err), w.group.o.Current().BackoffMin))
-	w.remind(nil)
+	w.scheduleResync(nil)
 }
 
 // noteFailure returns the pause before the next attempt, which grows with each failure.

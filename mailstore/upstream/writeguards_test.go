@@ -57,7 +57,7 @@ func TestEffectOfEachRow(t *testing.T) {
 	const change, nothing, unknown = "a change", "no change", "unknown"
 	known := nativeState{modseq: 10, uidNext: 5}
 	outcome := func(w flagWriter) string {
-		w.known = known
+		w.stateBefore = known
 		w.uids = uidRange(3, 9)
 		switch effect, complete := w.effect(new(box), 0); {
 		case !complete:
@@ -92,7 +92,7 @@ func TestEffectOfEachRow(t *testing.T) {
 			row := conn.Row{UID: c.uid, ModSeq: c.modseq, HasFlags: true}
 			name := fmt.Sprintf("%s, native %v", name, native)
 			same(t, name, outcome(flagWriter{native: native, rows: []conn.Row{row}}), want)
-			same(t, name+", unclear", outcome(flagWriter{native: native, rows: []conn.Row{row}, unclear: true}), unknown)
+			same(t, name+", unclear", outcome(flagWriter{native: native, rows: []conn.Row{row}, rowsIncomplete: true}), unknown)
 			row.HasFlags = false
 			same(t, name+", no flags", outcome(flagWriter{native: native, rows: []conn.Row{row}}), unknown)
 		}

@@ -124,7 +124,7 @@ func (n *labNode) start() {
 
 func (n *labNode) recordsFile() string { return filepath.Join(n.dir, "migrations.jsonl") }
 
-// breakDisk puts a folder in the place of the records, so that the node can save no more of them.
+// breakDisk puts a directory in the place of the records, so that the node can save no more of them.
 func (n *labNode) breakDisk() {
 	n.lab.must(n.records.Close())
 	n.lab.must(os.RemoveAll(n.recordsFile()))

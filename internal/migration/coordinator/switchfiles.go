@@ -11,8 +11,8 @@ import (
 	"github.com/starling-mail/starling/internal/migration/plan"
 )
 
-// A backup job for 0.7.0 saves the folder migrations, but not migrations.jsonl. After a restore, the files
-// in this folder are the only sign that users were switched.
+// A backup job for 0.7.0 saves the directory migrations, but not migrations.jsonl. After a restore,
+// the files in this directory are the only sign that users were switched.
 
 func (a *Audit) switchFolder() string {
 	return filepath.Join(a.o.Config().Server.DataDir, plan.Folder)
@@ -20,7 +20,7 @@ func (a *Audit) switchFolder() string {
 
 // checkSwitchFiles finds the users who are served at the source of a switch that only a file tells of.
 func (a *Audit) checkSwitchFiles(ctx context.Context) (findings []disagreement) {
-	entries, _ := os.ReadDir(a.switchFolder()) // most nodes have no such folder
+	entries, _ := os.ReadDir(a.switchFolder()) // most nodes have no such directory
 	earlier := a.earlier(true)
 	storeUsers := sync.OnceValue(func() map[string]string { return a.storeUsersByFile(ctx) })
 	failures := 0
