@@ -18,6 +18,7 @@ import (
 
 	"github.com/starling-mail/starling/admin"
 	"github.com/starling-mail/starling/config"
+	"github.com/starling-mail/starling/internal/base/capability"
 	"github.com/starling-mail/starling/internal/diagnosis/upstreamcheck"
 	"github.com/starling-mail/starling/internal/setup"
 	"github.com/starling-mail/starling/mailstore/upstream"
@@ -171,12 +172,12 @@ func (a *app) introduce(ctx context.Context, i *setup.Introduction, c *config.Co
 }
 
 // compareFeatures prints the features that a server with these capabilities lacks.
-func compareFeatures(w io.Writer, server string, caps imap.CapSet) {
+func compareFeatures(w io.Writer, server string, caps imap.CapSet, hidden *capability.Filter) {
 	var text bytes.Buffer
 	var absent []string
 	fmt.Fprintf(&text, "\nStarling adds to %s:\n", server)
 	for _, f := range upstream.Features(caps) {
-		name := upstreamcheck.FeatureName(f, caps)
+		name := upstreamcheck.FeatureName(f, caps, hidden)
 		switch {
 		case name == "":
 		case f.How == upstream.Emulated:

@@ -44,6 +44,9 @@ func (c utf8Choice) Lines() string {
 func (p *proxySetup) chooseUTF8(old previousConfig) utf8Choice {
 	relays := p.Upstream.Mode == config.ModeRelay
 	switch {
+	case old.invalid && strings.Contains(old.text, "[[upstream]]"):
+		p.warnf("if the old configuration has the line %s, copy it, so that Thunderbird keeps its folders", hideUTF8Setting)
+		return utf8Choice{}
 	case old.isProxy() && old.hidesUTF8():
 		return utf8Choice{Hidden: true, Kept: true}
 	case relays:

@@ -74,6 +74,7 @@ func TestSetupHidesUTF8(t *testing.T) {
 		"after relay mode":     {product: "Dovecot", previous: relaying, want: "active"},
 		"offered before":       {product: "Dovecot", previous: tracking, want: "absent"},
 		"file from Windows":    {product: "Dovecot", previous: "\ufeff" + strings.ReplaceAll(tracking, "\n", "\r\n"), want: "absent"},
+		"damaged file":         {product: "Dovecot", previous: tracking + "name = ", want: "absent"},
 		"hidden before":        {product: "Cyrus IMAP", previous: hiding, want: "active", says: "still hides"},
 		"join":                 {product: "Dovecot", joins: true, want: "comment", says: "copy what the other nodes have"},
 		"join, hidden before":  {product: "Dovecot", joins: true, previous: hiding, want: "active"},

@@ -11,6 +11,7 @@ import (
 
 	"github.com/emersion/go-imap/v2"
 
+	"github.com/starling-mail/starling/internal/base/capability"
 	"github.com/starling-mail/starling/internal/proxy"
 	"github.com/starling-mail/starling/mailstore/upstream"
 )
@@ -53,16 +54,17 @@ func TestAdviceOnSilentService(t *testing.T) {
 	}
 }
 
-// TestFeatureName: Starling takes no credit for extensions that the backend has too.
+// TestFeatureName: Starling takes no credit for extensions that the backend has too, or that it hides.
 func TestFeatureName(t *testing.T) {
 	caps := imap.CapSet{imap.CapEnable: {}, imap.CapID: {}, imap.CapIdle: {}}
+	hidden := capability.NewFilter([]string{"UTF8=ACCEPT"})
 	for feature, want := range map[upstream.Feature]string{
 		{Name: "ENABLE, ESEARCH, ID", How: upstream.Emulated}: "ESEARCH",
-		{Name: "ENABLE, ID", How: upstream.Emulated}:          "",
+		{Name: "ID, UTF8=ACCEPT", How: upstream.Emulated}:     "",
 		{Name: "ENABLE, ID", How: upstream.Native}:            "ENABLE, ID",
 		{Name: "IDLE", How: upstream.Emulated}:                "IDLE", // with idle = false
 	} {
-		if got := FeatureName(feature, caps); got != want {
+		if got := FeatureName(feature, caps, hidden); got != want {
 			t.Errorf("FeatureName(%+v) = %q, want %q", feature, got, want)
 		}
 	}
