@@ -7,7 +7,9 @@ func TestThunderbirdInPlannedEndOfRelay(t *testing.T) {
 	const (
 		thunderbird = `C i ID ("name" "Thunderbird" "version" "153.0")|S i OK done|`
 		android     = `C i ID ("name" "Thunderbird for Android" "version" "10.0")|S i OK done|`
+		selects     = "C s SELECT x|S s OK done|"
 		idle        = "C a IDLE|S + idling|"
+		lateFetch   = selects + "C a UID FETCH 1 FLAGS|END|4s|S a OK done|3s|"
 		upload      = "C a APPEND x {3+}|C m|C |"
 	)
 	for script, want := range map[string]struct{ backend, client string }{
@@ -15,7 +17,21 @@ func TestThunderbirdInPlannedEndOfRelay(t *testing.T) {
 		android + idle + "END":     {"i a", "i + BYE"},
 		thunderbird + "END|1s":     {"i", "i"},
 
+		// It has time to begin IDLE, and to complete an action.
+		thunderbird + selects + "END|2s|" + idle + "100ms":                             {"i s a", "i s + OK"},
+		thunderbird + selects + "END|4s|C a IDLE":                                      {"i s", "i s"},
+		android + selects + "END|1s":                                                   {"i s", "i s BYE"},
+		thunderbird + selects + upload + "END|25s|S a OK done|3s|C b NOOP|S b OK done": {"i s a m b", "i s a b"},
+
+		// A repeated download can lose mail.
+		thunderbird + lateFetch + "C b UID FETCH 1 BODY[]|1s":                          {"i s a", "i s a BYE"},
+		thunderbird + lateFetch + "C b UID STORE 1 x|S b OK done|C c UID STORE 2 x|2s": {"i s a b", "i s a b"},
+		thunderbird + lateFetch + "2s|C b UID STORE 1 x":                               {"i s a", "i s a"},
+		thunderbird + "C a UID FETCH 1 (UID BODY.PEEK[])|END|7s":                       {"i a", "i BYE"},
+		thunderbird + "C a STORE 1 x|END|26s|C b UID FETCH 1 BODY[]|S a OK done|1s":    {"i a", "i a BYE"},
+
 		// These commands may be repeated.
+		thunderbird + "C a UID FETCH 1 (FLAGS)|END|7s":                       {"i a", "i"},
 		thunderbird + "C a UID STORE 1 x|END|32s":                            {"i a", "i"},
 		thunderbird + "C a UID MOVE 1 x|END|26s|S a OK done|C b MOVE 2 x|1s": {"i a", "i a"},
 		thunderbird + "C a UID MOVE 1 x|S a OK done|C b STORE 1 x|END|32s":   {"i a b", "i a"},
@@ -23,6 +39,7 @@ func TestThunderbirdInPlannedEndOfRelay(t *testing.T) {
 		thunderbird + upload + "END|26s|S a OK done|C b NOOP|S b OK done|2s": {"i a m b", "i a b"},
 
 		// These would add their mail twice.
+		thunderbird + upload + "S a OK done|C b NOOP|END|32s":              {"i a m b", "i a BYE"},
 		thunderbird + "C a UID COPY 1 x|END|32s":                           {"i a", "i BYE"},
 		thunderbird + "C a UID MOVE 1 x|C b NOOP|END|32s":                  {"i a b", "i BYE"},
 		thunderbird + upload + "END|32s":                                   {"i a m", "i BYE"},
