@@ -1,7 +1,6 @@
 package main
 
 import (
-	"bufio"
 	"bytes"
 	"errors"
 	"fmt"
@@ -39,7 +38,7 @@ user; 73 over quota, if the configuration makes this a permanent failure;
   imapd deliver alice+lists@example.org --from list@example.com < message.eml`,
 		Args: cobra.ExactArgs(1),
 		RunE: func(cmd *cobra.Command, args []string) error {
-			message, err := skipFromLine(a.stdin)
+			message, err := readMessage(a.stdin)
 			if err != nil {
 				return &exitError{exTempFail, fmt.Errorf("read the message: %w", err)}
 			}
@@ -67,22 +66,25 @@ user; 73 over quota, if the configuration makes this a permanent failure;
 // before its colon, so the sender must not begin with one.
 var fromLine = regexp.MustCompile(`^From \s*[^\s:].*\d:\d\d`)
 
-// maxFromLine is the largest length of such a line, in bytes.
-const maxFromLine = 64 << 10
+// maxBuffered is the most that readMessage keeps in memory, in bytes. The rest of a larger message is streamed.
+const maxBuffered = 64 << 20
 
-// skipFromLine returns the input without its first line, if that matches fromLine.
-func skipFromLine(input io.Reader) (io.Reader, error) {
-	rest := bufio.NewReaderSize(input, maxFromLine)
-	line, err := rest.ReadSlice('\n')
-	switch {
-	case err == io.EOF:
-		return bytes.NewReader(line), nil
-	case err != nil && err != bufio.ErrBufferFull:
+// readMessage returns the input without its first line, if that matches fromLine. It waits for the end of the
+// input, so that a slow sender holds neither the data directory nor a connection to the node.
+func readMessage(input io.Reader) (io.Reader, error) {
+	text, err := io.ReadAll(io.LimitReader(input, maxBuffered))
+	if err != nil {
 		return nil, err
-	case err == nil && fromLine.Match(line):
-		return rest, nil
 	}
-	return io.MultiReader(bytes.NewReader(bytes.Clone(line)), rest), nil
+	isComplete := len(text) < maxBuffered
+	line, rest, hasLine := bytes.Cut(text, []byte("\n"))
+	if hasLine && fromLine.Match(line) {
+		text = rest
+	}
+	if isComplete {
+		return bytes.NewReader(text), nil
+	}
+	return io.MultiReader(bytes.NewReader(text), input), nil
 }
 
 // deliverCode returns the exit code for an error. If a later attempt may succeed, the code means a
