@@ -95,7 +95,10 @@ func (r recipient) addressAtBackend() (local, domain string) {
 	case name != "":
 		return name, backendDomain
 	case domain == "":
-		return splitAddress(r.User.Name)
+		local, domain = splitAddress(r.User.Name)
+		if base, hasDetail := strings.CutSuffix(local, strings.ToLower(r.detail)); hasDetail {
+			local = base + r.detail // it may name a mailbox, so its case counts
+		}
 	}
 	return local, domain
 }

@@ -25,8 +25,8 @@ var (
 
 const (
 	sourceRoute = `(?:@[^\s<>":]*:)?`
-	// lenientPath allows any text in which spaces and angle brackets are quoted or escaped.
-	lenientPath = `(?:"(?:[^"\\]|\\.)*"|\\.|[^\s<>])*`
+	// lenientPath allows any text in which spaces and closing brackets are quoted or escaped.
+	lenientPath = `(?:"(?:[^"\\]|\\.)*"|\\.|[^\s>])*`
 )
 
 // arguments are the parts of MAIL or RCPT that only another server needs.

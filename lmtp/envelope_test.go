@@ -66,6 +66,7 @@ func TestForwardUnusualPaths(t *testing.T) {
 		{`<"a@b> c">`, `<"a@b> c">`, "<alice+a..b@example.org>", "<alice+a..b>"},
 		{`<a\ b@example.net>`, `<"a b"@example.net>`, `<alice+a\ b@example.org>`, `<alice+a\ b>`},
 		{"<@relay.example:a>", "<a>", `<"alice+a@b"@example.org>`, `<"alice+a@b">`},
+		{"<a<b@example.net>", `<"a<b"@example.net>`, "<alice>", "<alice>"},
 		{"<a@> AUTH=root", "<a>", "<alice@> IGNOREQUOTA", "<alice> IGNOREQUOTA"},
 	} {
 		far := script(t, nil, nil)
@@ -78,6 +79,14 @@ func TestForwardUnusualPaths(t *testing.T) {
 		if got := far.received(); !strings.HasSuffix(got, want) {
 			t.Errorf("the backend got %q, want %q", got, want)
 		}
+	}
+}
+
+func TestForwardDetailWithoutDomain(t *testing.T) {
+	far := script(t, nil, nil)
+	forwardingTo(t, Route{Address: far.address}).talk(t).begin("Alice+Lists")
+	if got := far.received(); !strings.Contains(got, "RCPT TO:<alice+Lists") {
+		t.Errorf("the backend got %q, want the detail as written", got)
 	}
 }
 
