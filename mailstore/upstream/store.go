@@ -12,6 +12,7 @@ import (
 
 	"github.com/starling-mail/starling/internal/base/defaults"
 	"github.com/starling-mail/starling/internal/base/ending"
+	"github.com/starling-mail/starling/internal/base/lru"
 	"github.com/starling-mail/starling/internal/peers/election"
 	"github.com/starling-mail/starling/internal/proxy/connpool"
 	"github.com/starling-mail/starling/mailbox"
@@ -96,6 +97,8 @@ type Store struct {
 	scopes   map[trackerScope]int  // the same calls, by the scopes of their IDs
 	closing  bool                  // Close has begun
 	closed   bool
+	// lastScopes has the scope of each visitor's latest session.
+	lastScopes lru.Map[visitor, trackerScope]
 
 	watchers    sync.WaitGroup // running watchers, including those that must stop
 	lastResyncs sync.WaitGroup

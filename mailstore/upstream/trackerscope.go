@@ -1,8 +1,11 @@
 package upstream
 
 import (
+	"crypto/rand"
 	"encoding/hex"
 	"fmt"
+	"net/netip"
+	"slices"
 
 	"github.com/starling-mail/starling/internal/proxy/connpool"
 	"github.com/starling-mail/starling/mailbox"
@@ -10,7 +13,7 @@ import (
 
 // A trackerScope is the second half of each ID under which trackers know the mailboxes of one session.
 // Trackers outlive their session. A later one with the same account and password takes over the scope,
-// whatever its address, and so asks the server only for the changes since then.
+// also from a new address, and so asks the server only for the changes since then.
 //
 // A scope is free once its session has ended and all views of its trackers are closed. A tracker
 // with an open view assumes that it has missed no change, and the view's client must not read
@@ -29,18 +32,40 @@ func (sess *session) trackedID(id mailbox.ID) mailbox.ID {
 // scopeOf returns the scope of a box.trackedID. For other IDs, the result belongs to no session.
 func scopeOf(id mailbox.ID) trackerScope { return trackerScope(id[scopeSize:]) }
 
-// freeScope returns the first free scope for a credential's password. mu is held.
-func (s *Store) freeScope(acc *userAccount, cr *connpool.Credential) trackerScope {
-	running := make(map[trackerScope]bool)
-	for _, sess := range acc.sessions {
-		running[sess.scope] = true
+// A visitor is the hash of an account, a password and a client's address.
+type visitor [16]byte
+
+// maxVisitors limits Store.lastScopes to about 8 MB. A forgotten address counts as new.
+const maxVisitors = 1 << 16
+
+// chooseScope returns the scope for a new session. A known address never gets older trackers than it had
+// last time: those may be for other mailboxes, or may have missed a restore of the backend. mu is held.
+func (s *Store) chooseScope(acc *userAccount, cr *connpool.Credential, remote netip.Addr) trackerScope {
+	key := hash("starling visitor", acc.id.String(), fmt.Sprint(cr.Key(), " ", remote))
+	scope := s.lastScopes.Limited(visitor(key), maxVisitors)
+	switch {
+	case *scope == trackerScope{}:
+		*scope = s.firstFreeScope(acc, cr)
+	case !s.isFree(acc, *scope):
+		_, _ = rand.Read(scope[:]) // never fails
 	}
+	return *scope
+}
+
+// firstFreeScope chooses among the scopes that all addresses with a credential's password share. mu is held.
+func (s *Store) firstFreeScope(acc *userAccount, cr *connpool.Credential) trackerScope {
 	for number := 0; ; number++ {
 		scope := scopeOf(hash("starling tracker scope", acc.id.String(), fmt.Sprint(cr.Key(), " ", number)))
-		if !running[scope] && s.scopes[scope] == 0 {
+		if s.isFree(acc, scope) {
 			return scope
 		}
 	}
+}
+
+// isFree reports whether neither a view nor a session uses a scope. mu is held.
+func (s *Store) isFree(acc *userAccount, scope trackerScope) bool {
+	uses := func(sess *session) bool { return sess.scope == scope }
+	return s.scopes[scope] == 0 && !slices.ContainsFunc(acc.sessions, uses)
 }
 
 // countScope records that a tracker has got its first view, or has lost its last one. mu is held.

@@ -2,6 +2,7 @@ package proxysim
 
 import (
 	"fmt"
+	"maps"
 	"net"
 	"strings"
 	"testing"
@@ -167,6 +168,32 @@ func TestDevicesTakeTurns(t *testing.T) {
 			earlier.run("LOGOUT")
 			elapse(absence)
 			earlier = later
+		}
+	})
+}
+
+// TestKnownAddressGetsNoOlderTracker: another device's tracker may have missed a restore of the backend.
+func TestKnownAddressGetsNoOlderTracker(t *testing.T) {
+	withRoamingUser(t, func(u *roamingUser) {
+		visitTogether := func(hosts ...byte) map[byte]mailbox.ID {
+			trackers := map[byte]mailbox.ID{}
+			var clients []*client
+			for _, host := range hosts {
+				clients = append(clients, u.open(host))
+				trackers[host] = u.latestTracker()
+			}
+			for _, c := range clients {
+				c.run("LOGOUT")
+			}
+			elapse(absence)
+			return trackers
+		}
+		first := visitTogether(1, 2)
+		if again := visitTogether(2, 1); !maps.Equal(again, first) {
+			u.t.Errorf("in another order: got the trackers %v, want %v", again, first)
+		}
+		if got := visitTogether(3, 1)[1]; got == first[1] || got == first[2] {
+			u.t.Error("got an earlier tracker after a new address has taken the own one, want a new tracker")
 		}
 	})
 }
