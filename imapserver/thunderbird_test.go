@@ -24,6 +24,8 @@ func TestThunderbirdInPlannedEndOfRelay(t *testing.T) {
 		thunderbird + selects + upload + "END|25s|S a OK done|3s|C b NOOP|S b OK done": {"i s a m b", "i s a b"},
 
 		// A repeated download can lose mail.
+		thunderbird + selects + "C f UID FETCH 1 BODY[]|S f OK done|END|5s":            {"i s f", "i s f BYE"},
+		thunderbird + selects + "C f UID FETCH 1 BODY[]|S f OK done|" + idle + "END":   {"i s f a", "i s f + OK"},
 		thunderbird + lateFetch + "C b UID FETCH 1 BODY[]|1s":                          {"i s a", "i s a BYE"},
 		thunderbird + lateFetch + "C b UID STORE 1 x|S b OK done|C c UID STORE 2 x|2s": {"i s a b", "i s a b"},
 		thunderbird + lateFetch + "2s|C b UID STORE 1 x":                               {"i s a", "i s a"},
