@@ -88,7 +88,7 @@ func (l *flagLog) trim(views []*View) {
 // too far behind gets none, since its client may have stopped reading.
 func (l *flagLog) neededByStores(views []*View) (needed int) {
 	for _, v := range views {
-		if v.transient == nil || !v.transient.storing || v.flagsTold < l.from {
+		if !v.storing || v.flagsTold < l.from {
 			continue
 		}
 		untold := len(l.after(v.flagsTold))
