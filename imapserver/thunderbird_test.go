@@ -1,6 +1,9 @@
 package imapserver_test
 
-import "testing"
+import (
+	"strings"
+	"testing"
+)
 
 // TestThunderbirdInPlannedEndOfRelay has scripts as TestPlannedEndOfRelay does.
 func TestThunderbirdInPlannedEndOfRelay(t *testing.T) {
@@ -22,15 +25,20 @@ func TestThunderbirdInPlannedEndOfRelay(t *testing.T) {
 		thunderbird + selects + "END|4s|C a IDLE":                                      {"i s", "i s"},
 		android + selects + "END|1s":                                                   {"i s", "i s BYE"},
 		thunderbird + selects + upload + "END|25s|S a OK done|3s|C b NOOP|S b OK done": {"i s a m b", "i s a b"},
+		thunderbird + lateFetch + idle + "100ms":                                       {"i s a a", "i s a + OK"},
+
+		// A user who writes now and then does not hold up the end. The last STORE runs.
+		thunderbird + selects + "END|" + strings.Repeat("1600ms|C a STORE 1 x|100ms|S a OK done|", 6) + "1s": {"i s a a a", "i s a a a"},
 
 		// A repeated download can lose mail.
-		thunderbird + selects + "C f UID FETCH 1 BODY[]|S f OK done|END|5s":            {"i s f", "i s f BYE"},
-		thunderbird + selects + "C f UID FETCH 1 BODY[]|S f OK done|" + idle + "END":   {"i s f a", "i s f + OK"},
-		thunderbird + lateFetch + "C b UID FETCH 1 BODY[]|1s":                          {"i s a", "i s a BYE"},
-		thunderbird + lateFetch + "C b UID STORE 1 x|S b OK done|C c UID STORE 2 x|2s": {"i s a b", "i s a b"},
-		thunderbird + lateFetch + "2s|C b UID STORE 1 x":                               {"i s a", "i s a"},
-		thunderbird + "C a UID FETCH 1 (UID BODY.PEEK[])|END|7s":                       {"i a", "i BYE"},
-		thunderbird + "C a STORE 1 x|END|26s|C b UID FETCH 1 BODY[]|S a OK done|1s":    {"i a", "i a BYE"},
+		thunderbird + selects + "C a STORE 1 x|END|26s|S a OK done|600ms|C b FETCH 1 BODY[]|1s": {"i s a", "i s a BYE"},
+		thunderbird + selects + "C f UID FETCH 1 BODY[]|S f OK done|END|5s":                     {"i s f", "i s f BYE"},
+		thunderbird + selects + "C f UID FETCH 1 BODY[]|S f OK done|" + idle + "END":            {"i s f a", "i s f + OK"},
+		thunderbird + lateFetch + "C b UID FETCH 1 BODY[]|1s":                                   {"i s a", "i s a BYE"},
+		thunderbird + lateFetch + "C b UID STORE 1 x|S b OK done|C c UID STORE 2 x|2s":          {"i s a b", "i s a b"},
+		thunderbird + lateFetch + "2s|C b UID STORE 1 x":                                        {"i s a", "i s a"},
+		thunderbird + "C a UID FETCH 1 (UID BODY.PEEK[])|END|7s":                                {"i a", "i BYE"},
+		thunderbird + "C a STORE 1 x|END|26s|C b UID FETCH 1 BODY[]|S a OK done|1s":             {"i a", "i a BYE"},
 
 		// These commands may be repeated.
 		thunderbird + "C a UID FETCH 1 (FLAGS)|END|7s":                       {"i a", "i"},
