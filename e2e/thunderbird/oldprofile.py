@@ -53,14 +53,21 @@ TAG = MESSAGE + """
 MailServices.tags.addTag(name, "#008000", "");
 inbox.addKeywordsToMessages([message], "$label1 " + MailServices.tags.getKeyForTag(name));
 """
+# Returns true once nothing is missing. A folder has only one listener, which Thunderbird's own work can replace.
 DOWNLOAD_ALL = FOLDERS + """
+const finishes = start => new Promise(resolve => {
+  Services.wm.getMostRecentWindow("mail:3pane").setTimeout(() => resolve(false), 5000);
+  start({OnStartRunningUrl() {}, OnStopRunningUrl(url, status) { resolve(status == 0); }});
+});
 for (const folder of folders) {
-  const finished = start => new Promise(resolve => start({OnStartRunningUrl() {}, OnStopRunningUrl: resolve}));
-  await finished(listener => folder.QueryInterface(Ci.nsIMsgImapMailFolder).updateFolderWithListener(null, listener));
+  folder.QueryInterface(Ci.nsIMsgImapMailFolder);
+  if (!await finishes(listener => folder.updateFolderWithListener(null, listener))) return false;
   if ([...folder.messages].some(h => !(h.flags & Ci.nsMsgMessageFlags.Offline))) {
-    await finished(listener => folder.downloadAllForOffline(listener, null));
+    if (!folder.locked) await finishes(listener => folder.downloadAllForOffline(listener, null));
+    return false;
   }
 }
+return true;
 """
 CONTENTS = FOLDERS + """
 const tags = h => h.getStringProperty("keywords").split(" ").filter(key => MailServices.tags.isValidKey(key)).sort();
@@ -98,7 +105,7 @@ class User:
         """Waits for these folders, and downloads all missing mail. Returns a line for each message."""
         has_folders = FOLDERS + "return names.every(name => folders.some(f => f.name == name));"
         until("the folders", WAIT, lambda: self.tb.js(has_folders, names=names), 0.2)
-        self.tb.js(DOWNLOAD_ALL)
+        until("all mail", WAIT, lambda: self.tb.js(DOWNLOAD_ALL), 0.2)
         return self.tb.js(CONTENTS)
 
     def downloads(self):
