@@ -11,8 +11,10 @@ import (
 	"github.com/emersion/go-imap/v2"
 
 	"github.com/starling-mail/starling/internal/base/defaults"
+	"github.com/starling-mail/starling/internal/testsupport/testwait"
 	"github.com/starling-mail/starling/mailbox"
 	"github.com/starling-mail/starling/mailstore"
+	"github.com/starling-mail/starling/mailstore/sqlite/sqlite3"
 )
 
 // TestDiskFull fills a real file system, with inline bodies and with blobs. Messages without room
@@ -166,9 +168,26 @@ func TestExpungeOnFullDisk(t *testing.T) {
 	s = open(t, o)
 	remove(half+1, stored-10)
 	before := stored
-	if err := fill(); mailbox.KindOf(err) != mailbox.Limit || stored < before+100 {
-		t.Errorf("%d new messages fit into the freed space, the disk had room for %d before: %v", stored-before, before, err)
+	fillAgain := func() {
+		t.Helper()
+		if err := fill(); mailbox.KindOf(err) != mailbox.Limit {
+			t.Fatalf("after %d new messages: %v", stored-before, err)
+		}
 	}
+	// During a read, SQLite cannot use its log from the beginning, and on this disk the log cannot
+	// grow. Mail is then refused, but only until the read ends.
+	err = s.read(t.Context(), "test", func(c *sqlite3.Conn) error {
+		_, err := row(c, "SELECT count(*) FROM sqlite_schema", func(*sqlite3.Stmt) { fillAgain() })
+		return err
+	})
+	if err != nil {
+		t.Fatal(err)
+	}
+	// The maintenance of the opened store may still be reading.
+	testwait.Until(t, "100 new messages in the freed space", func() bool {
+		fillAgain()
+		return stored >= before+100
+	})
 	if list := check(t, s, false); len(list) > 0 {
 		t.Errorf("check: %+v", list)
 	}
