@@ -1,0 +1,308 @@
+package proxy
+
+import (
+	"strings"
+	"testing"
+	"time"
+
+	"github.com/starling-mail/starling/internal/proxy/director"
+)
+
+// TestHangingWriteDelaysMove: the old server serves the idle client meanwhile.
+func TestHangingWriteDelaysMove(t *testing.T) {
+	onPool(t, "", func(s *poolSite) {
+		writer := s.client(ada)
+		idle := s.idleClient("SELECT INBOX")
+		s.slow(serverA, "CREATE", 15*time.Second)
+		writer.begin("CREATE Slow")
+		s.pass(time.Second)
+		s.drain(serverA)
+		s.pass(time.Second)
+		idle.ok(flagFirst)
+		s.expectOn(ada, serverA)
+		writer.expectOK()
+		s.pass(2 * settle)
+		s.expectOn(ada, serverB)
+		idle.ok("FETCH 1 FLAGS", `\Flagged`)
+	})
+}
+
+func TestInterruptedWriteIsNotRepeated(t *testing.T) {
+	for _, name := range []string{"down", "crash"} {
+		onPool(t, "", func(s *poolSite) {
+			writer := s.client(ada)
+			idle := s.idleClient("SELECT INBOX", "IDLE")
+			s.slow(serverA, "SUBSCRIBE", 20*time.Second)
+			writer.begin("SUBSCRIBE INBOX")
+			s.pass(time.Second)
+			causes[name](s)
+			s.pass(15 * time.Second)
+			writer.expectEnd("")
+			idle.expectConnected()
+			s.expectOn(ada, serverB)
+			if s.heard(serverB, "SUBSCRIBE") > 0 {
+				t.Errorf("%s: the write was repeated", name)
+			}
+		})
+	}
+}
+
+// TestUploadOfLeavingClientIsNotStored: the client gets no answer, and will repeat it.
+func TestUploadOfLeavingClientIsNotStored(t *testing.T) {
+	onPool(t, "", func(s *poolSite) {
+		uploader := s.client(ada)
+		idle := s.idleClient("SELECT INBOX", "IDLE")
+		uploader.ok("APPEND INBOX {4}")
+		s.crash(serverA)
+		for s.director.Held()["mail/"+serverA] > 0 {
+			s.pass(linkDelay)
+		}
+		s.pass(linkDelay)
+		uploader.Send("mail\r\n")
+		s.pass(15 * time.Second)
+		uploader.expectEnd("")
+		idle.expectConnected()
+		if s.heard(serverB, "APPEND") > 0 {
+			t.Error("the upload has reached the new server")
+		}
+	})
+}
+
+// obstacles make a move to serverB fail. They are called when it has begun.
+var obstacles = map[string]func(*poolSite){
+	"no login":           func(s *poolSite) { s.refuse(serverB, "LOGIN", "[UNAVAILABLE] later") },
+	"other capabilities": func(s *poolSite) { s.replace(" MOVE", "", serverB) },
+	"other namespaces":   func(s *poolSite) { s.replace(`(("" "/"))`, `(("INBOX/" "/"))`, serverB) },
+	"other UIDs":         func(s *poolSite) { s.replace("[UIDVALIDITY ", "[UIDVALIDITY 1] [", serverB) },
+	"lower mod-sequence": func(s *poolSite) { s.replace("[HIGHESTMODSEQ ", "[HIGHESTMODSEQ 1] [", serverB) },
+	"missing mailbox":    func(s *poolSite) { s.refuse(serverB, "EXAMINE", "[NONEXISTENT] no") },
+}
+
+// TestFailedMove: the clients end as after a drain without a move, but a command that has waited gets BYE.
+func TestFailedMove(t *testing.T) {
+	for name, obstacle := range obstacles {
+		t.Run(name, func(t *testing.T) {
+			onPool(t, "", func(s *poolSite) {
+				s.direct(ada, appendCommand)
+				waiting := map[string]*poolClient{}
+				goodbyes := map[string]string{
+					"SELECT INBOX":       "* BYE",
+					"UID FETCH 1 BODY[]": "* BYE",
+					"NOOP":               "* OK the server",
+					flagFirst:            "* OK the server",
+				}
+				for command := range goodbyes {
+					waiting[command] = s.client(ada, isThunderbird, "SELECT INBOX")
+				}
+				writer := s.client(ada, "SELECT INBOX")
+				thunderbird := s.client(ada, isThunderbird, "SELECT INBOX", "IDLE")
+				phone := s.idleClient("SELECT INBOX", "IDLE")
+				obstacle(s)
+				s.drain(serverA)
+				s.pass(500 * time.Millisecond)
+				for command, c := range waiting {
+					c.begin(command)
+				}
+				writer.begin(flagFirst)
+				s.pass(35 * time.Second)
+
+				for command, c := range waiting {
+					c.expectEnd(goodbyes[command])
+				}
+				writer.expectEnd("* BYE")
+				phone.expectEnd("* BYE")
+				thunderbird.expectEnd("* OK the server")
+				if events := s.events(); len(events) > 0 || s.heard(serverB, "UID STORE") > 0 {
+					t.Errorf("events %+v, or a write", events)
+				}
+				if held := s.director.Held(); len(held) > 0 {
+					t.Errorf("still held: %v", held)
+				}
+				s.script(serverB, func(state *poolServerState) { *state = poolServerState{} })
+				s.client(ada, "SELECT INBOX")
+			})
+		})
+	}
+}
+
+func TestFailedUrgentMoveIsUrgent(t *testing.T) {
+	for _, name := range []string{"down", "crash"} {
+		onPool(t, "", func(s *poolSite) {
+			thunderbird := s.idleClient(isThunderbird, "SELECT INBOX", "IDLE")
+			obstacles["other UIDs"](s)
+			causes[name](s)
+			s.pass(15 * time.Second)
+			thunderbird.expectEnd("* BYE")
+		})
+	}
+}
+
+func TestOnlyNewMailMayDiffer(t *testing.T) {
+	expunge := []string{`STORE 1 +FLAGS (\Deleted)`, "EXPUNGE"}
+	for name, tt := range map[string]struct {
+		commands []string
+		stays    bool
+	}{
+		"flagged new mail": {[]string{appendCommand, `STORE 2 +FLAGS (\Seen)`}, true},
+		"flag":             {[]string{flagFirst}, false},
+		"expunge":          {expunge, false},
+		"replacement":      {append(expunge, appendCommand), false},
+	} {
+		t.Run(name, func(t *testing.T) {
+			withAndWithoutQResync(t, func(s *poolSite) {
+				c := s.idleClient("SELECT INBOX", "IDLE")
+				s.drain(serverA)
+				s.pass(500 * time.Millisecond)
+				s.direct(ada, append([]string{"SELECT INBOX"}, tt.commands...)...)
+				s.pass(settle)
+				if c.Closed() == tt.stays {
+					s.Errorf("received %q, want to stay: %t", c.received(), tt.stays)
+				}
+			})
+		})
+	}
+}
+
+// TestLastWriteGetsItsEvent: the old server reports it late.
+func TestLastWriteGetsItsEvent(t *testing.T) {
+	onPool(t, "", func(s *poolSite) {
+		c := s.idleClient("SELECT INBOX", "IDLE")
+		s.slow(serverA, "UID FETCH", 3*time.Second)
+		s.direct(ada, "SELECT INBOX", `STORE 1 +FLAGS.SILENT (\Deleted)`, "EXPUNGE")
+		s.drain(serverA)
+		s.pass(15 * time.Second)
+		s.expectOn(ada, serverB)
+		c.expectConnected("* 1 EXPUNGE")
+		if events := s.events(); len(events) != 1 {
+			t.Errorf("events %+v, want the expunge", events)
+		}
+	})
+}
+
+// TestUnreportedChangeDoesNotFailMove: without IDLE, the watcher has not polled since.
+func TestUnreportedChangeDoesNotFailMove(t *testing.T) {
+	onPool(t, "", func(s *poolSite) {
+		for _, server := range []string{serverA, serverB} {
+			s.script(server, func(state *poolServerState) {
+				state.rewrite = strings.NewReplacer(" IDLE", "", " IMAP4rev2", "").Replace
+			})
+		}
+		c := s.idleClient("SELECT INBOX", "IDLE")
+		s.direct(ada, "SELECT INBOX", flagFirst)
+		s.drain(serverA)
+		s.pass(settle)
+		s.expectOn(ada, serverB)
+		c.expectConnected(`\Flagged`)
+	})
+}
+
+func TestMoveAvoidsFailingServer(t *testing.T) {
+	for name, fault := range map[string]func(*poolSite){
+		"crashed":     func(s *poolSite) { s.crash(serverB) },
+		"unavailable": obstacles["no login"],
+	} {
+		t.Run(name, func(t *testing.T) {
+			onPool(t, "", func(s *poolSite) {
+				users := []string{bob, "eve@example.org", "ian@example.org", ada}
+				var clients []*poolClient
+				for _, user := range users {
+					clients = append(clients, s.client(user, "SELECT INBOX", "IDLE"))
+				}
+				s.up(serverC)
+				s.decide(director.Weight+"mail/"+serverB, "1000000")
+				fault(s)
+				s.drain(serverA)
+				s.pass(40 * time.Second)
+				for i, c := range clients {
+					c.expectConnected()
+					s.expectOn(users[i], serverC)
+				}
+			})
+		})
+	}
+}
+
+// TestFailoverFromFailingServer: the server is reachable, so the move is a planned one.
+func TestFailoverFromFailingServer(t *testing.T) {
+	onPool(t, "", func(s *poolSite) {
+		users := []string{bob, "eve@example.org", ada}
+		var clients []*poolClient
+		for _, user := range users {
+			clients = append(clients, s.client(user, "STATUS INBOX (UNSEEN)"))
+		}
+		s.pass(settle)
+		s.refuse(serverA, "STATUS", "[UNAVAILABLE] Internal error")
+		for range 3 {
+			for _, c := range clients {
+				c.begin("STATUS INBOX (UNSEEN)")
+				c.answer()
+			}
+		}
+		s.pass(15 * time.Second)
+		for i, c := range clients {
+			c.ok("NOOP")
+			s.expectOn(users[i], serverB)
+		}
+	})
+}
+
+func TestFrozenServerIsLeft(t *testing.T) {
+	onPool(t, "", func(s *poolSite) {
+		c := s.idleClient("SELECT INBOX", "IDLE")
+		s.slow(serverA, "", 20*time.Second)
+		s.down(serverA)
+		s.pass(2 * settle)
+		s.deliver(ada)
+		s.pass(settle)
+		s.expectOn(ada, serverB)
+		c.expectConnected("* 2 EXISTS")
+	})
+}
+
+// TestRefusalEndsOnlyItsCredential: neither trust nor the master user replaces the client's own login.
+func TestRefusalEndsOnlyItsCredential(t *testing.T) {
+	master := "login = 'master'\nmaster_user = 'boss'\nmaster_password = 'secret-boss'\n" +
+		"master_style = 'separator'\nmaster_separator = '*'\n"
+	for _, keys := range []string{"", master} {
+		onPool(t, "trust = '1h'\n"+keys, func(s *poolSite) {
+			outdated := s.clientWith(ada, "secret-old", "SELECT INBOX", "IDLE")
+			current := s.idleClient("SELECT INBOX", "IDLE")
+			s.up(serverC)
+			s.decide(director.Weight+"mail/"+serverB, "1000000")
+			s.refuse(serverB, "secret-old", "[AUTHENTICATIONFAILED] wrong")
+			s.drain(serverA)
+			s.pass(time.Minute)
+			outdated.expectEnd("* BYE [EXPIRED]")
+			current.expectConnected()
+			if tries := s.heard(serverB, "secret-old") + s.heard(serverC, "secret-old"); tries != 1 {
+				t.Errorf("the refused password was tried %d times", tries)
+			}
+			if s.heard(serverB, `"secret"`) == 0 {
+				t.Error("the client's own password has not logged in")
+			}
+		})
+	}
+}
+
+// TestPostLoginRefusalEndsOnlyItsCredential: the user's other clients do not wait for the login timeout.
+func TestPostLoginRefusalEndsOnlyItsCredential(t *testing.T) {
+	onPool(t, "", func(s *poolSite) {
+		atHome := s.clientWith(ada, "secret-home", "SELECT INBOX", "IDLE")
+		inOffice := s.idleClient("SELECT INBOX", "IDLE")
+		s.script(serverB, func(state *poolServerState) {
+			state.answer = func(command string) string {
+				if strings.Contains(command, "secret-home") {
+					return "* NO [ALERT] Office only"
+				}
+				return ""
+			}
+		})
+		s.drain(serverA)
+		s.pass(time.Minute)
+		atHome.expectEnd("* BYE")
+		inOffice.expectConnected()
+		if tries := s.heard(serverB, "secret-home"); tries != 1 {
+			t.Errorf("the refused login was tried %d times", tries)
+		}
+	})
+}
