@@ -1,6 +1,3 @@
-// Package server runs a Starling node in a Go program, with the program's own event listeners. The node
-// is an ordinary member of its cluster, and the commands of imapd reach it with the same configuration
-// file. docs/guides/event-system.md lists the events that each scope receives.
 package server
 
 import (
@@ -48,10 +45,11 @@ func Run(ctx context.Context, file string, started func(*Node) error) error {
 // Listen registers l until the registration is closed or the node stops. The scope eventbus.Account
 // needs the name of a user, and eventbus.Mailbox also that of a mailbox, with "/" as the separator.
 // Names that the scope does not need must be empty. In the built-in store, both must exist. ctx only
-// limits looking them up.
+// limits looking them up. A program may call Listen at any time while Run is running.
 //
 // Each registration is independent: if l has several, their calls may overlap. Only the writes to
 // this node's built-in store wait for a synchronous listener; it gets all other events from a queue.
+// A synchronous listener must return quickly, and must not change mail.
 func (n *Node) Listen(ctx context.Context, l *eventbus.Listener, user, mailboxName string) (*eventbus.Registration, error) {
 	registration, err := n.server.Listen(ctx, l, user, mailboxName)
 	if err != nil {

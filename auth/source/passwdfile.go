@@ -34,6 +34,8 @@ type PasswdFileOptions struct {
 // name, or the file has no users, the answer about an unlisted user is an error instead of
 // ErrUnknown, so that mail is deferred. Only while the file cannot be read at all, its previous
 // version stays.
+//
+// A million users take about 600 MiB of memory, or 1.1 GiB with two aliases each.
 type PasswdFile struct {
 	o PasswdFileOptions
 

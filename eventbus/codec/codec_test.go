@@ -384,6 +384,8 @@ func TestSkipAgreesWithLibrary(t *testing.T) {
 	}
 }
 
+// BenchmarkCodec compares the codecs. A change in JSON is about three times as large as in
+// MessagePack, and much slower to decode.
 func BenchmarkCodec(b *testing.B) {
 	e := sample()[0]
 	for _, c := range codecs {

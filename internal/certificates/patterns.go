@@ -90,7 +90,7 @@ func isMissing(path string) bool {
 }
 
 // expandPattern returns the pairs whose certificate file exists, in alphabetical order. Each "*" in
-// both paths stands for the same text.
+// both paths stands for the same text, which never begins with a dot.
 func expandPattern(pattern config.Certificate) ([]config.Certificate, error) {
 	before, after, _ := strings.Cut(pattern.Cert, "*")
 	dir, prefix := filepath.Split(before)

@@ -261,6 +261,7 @@ func (w *watches) route(ctx context.Context, user string, connect func(upstream.
 	return w.logIn(ctx, user, login, connect)
 }
 
+// logIn sends a token with the first mechanism in upstream.tokens, or else with XOAUTH2.
 func (w *watches) logIn(ctx context.Context, user string, login watchLogin, connect func(upstream.RoutedLogin) error) (err error) {
 	c := auth.Credentials{Password: login.password}
 	if u := w.n.proxy.UpstreamOf(user); u != nil && login.tokens != nil {

@@ -36,7 +36,8 @@ const (
 )
 
 // headings has the usual headings of each column, in the form that heading returns. If several
-// headings of a list are for the same column, the first one in this table counts.
+// headings of a list are for the same column, the first one in this table counts. The languages are
+// English, German, French, Spanish, Italian, Dutch, Polish and Portuguese.
 var headings = [columns][]string{
 	Login: strings.Fields(`username user login loginname logonname userprincipalname upn
 		benutzername benutzer benutzerkennung anmeldename nutzername nutzer benutzerprinzipalname

@@ -11,6 +11,8 @@ import (
 
 // This file joins the journals of all nodes: each change with the notifications that it has caused.
 // Events do not name their cause, so a notification belongs to the latest change of its user.
+// A change that another one follows at once can therefore show "no client notified". Only
+// notifications about a client's selected mailbox count.
 
 const (
 	// maxChanges limits Activity.Changes.
