@@ -9,7 +9,7 @@ import (
 	"github.com/starling-mail/starling/mailstore"
 )
 
-// An appendBatch is a batch of APPEND, each with one small message.
+// An appendBatch is a batch of APPEND, each with one message of at most smallMessage bytes.
 type appendBatch struct {
 	conn         *conn
 	destinations batchDestinations

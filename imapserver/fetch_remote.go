@@ -186,7 +186,7 @@ func immutableItems(items *wire.FetchItems) int {
 
 // The bodyCache also has messages of backends. Their entries have only a UID, a Body, and a Size
 // if the client has asked for RFC822.SIZE: the backend's value may differ from the length of the
-// body.
+// body. A message is cached only while several clients can share it, or if it was read in advance.
 
 // bodyCacheSize returns the size of the cache if it may answer the FETCH for n messages, and 0
 // otherwise. The client must request the whole message, or a range of its octets, and nothing else

@@ -19,7 +19,8 @@ func digest(hash, plain string) string {
 
 // Revoked reports whether the sources would refuse an earlier login now, as far as they can tell
 // without the password. It returns false if the source that has verified the login does not answer,
-// and never answers from remembered lookups.
+// and never answers from remembered lookups. A file that is missing or may be incomplete gives no
+// answer about users whom it does not list.
 //
 // account is the name of the user in the store, and remote the client's present address.
 // samePassword gets the present value of login.Password.

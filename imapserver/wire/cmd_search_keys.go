@@ -197,7 +197,8 @@ func (r *searchReader) textKey(name string) SearchKey {
 	return key
 }
 
-// argument reads the argument of an unknown key: a string, a word, or a list in parentheses.
+// argument reads the argument of an unknown key: a string, a word, or a list in parentheses. Such
+// a key is taken to have exactly one argument, or none at the end of the command or of a list.
 func (r *searchReader) argument() (list []Value) {
 	for depth := 0; ; {
 		v := Value{Form: Quoted}

@@ -25,7 +25,8 @@ const (
 	maxSilence  = 10 * time.Minute
 	probeMargin = 30 * time.Second
 
-	// patience is how long a client may leave probes or data unanswered, as in a tunnel.
+	// patience is how long a client may leave probes or data unanswered, as in a tunnel. With
+	// the default keep-alive, a dead client that was silent is therefore ended after 4.5 minutes.
 	patience      = 2 * time.Minute
 	probeInterval = 15 * time.Second
 
@@ -126,6 +127,7 @@ func (s *Set) socketsOf(match func(mailbox.AccountID) bool) (list []*net.TCPConn
 // a user is refused for too many connections, it checks these within seconds: a device that changes
 // its network leaves dead ones behind. Call New and SetKeepAlive first.
 func (s *Set) EndDeadClients(ctx context.Context) {
+	// shortPatience replaces patience for the clients of such a user.
 	const shortPatience = 10 * time.Second
 	var work sync.WaitGroup
 	defer work.Wait()

@@ -8,6 +8,7 @@ import (
 
 // Clients without a login share one budget for their input, which the protocols keep in memory until a
 // line or a TLS message is complete. Otherwise each of them could take 64 KiB or more.
+// Apart from that budget, such a client costs about 12 KiB.
 const (
 	// freeInput is the input that needs no budget. It fits into the read buffer that each client has,
 	// and suffices for a TLS handshake and a login with a password.

@@ -16,7 +16,8 @@ import (
 // since the last change that the standby received.
 //
 // Readers need the jump, and a new primary often has no standby yet, so a jump waits for none. If
-// another fail-over loses it, the next jump makes up for it.
+// another fail-over loses it, the next jump makes up for it. Mailboxes jump in small steps, or when
+// they are used, so the pause does not grow with their number.
 const (
 	uidJump    = 1_000_000
 	modseqJump = 1 << 32

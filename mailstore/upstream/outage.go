@@ -65,8 +65,8 @@ type refusalCheck struct {
 	hasPinged bool
 }
 
-// explain returns the error of a command, with contract.ErrClosedAfterRefusal if that applies. All commands on the
-// connection must have ended.
+// explain returns the error of a command, with contract.ErrClosedAfterRefusal if that applies.
+// It never does after TRYCREATE or OVERQUOTA. All commands on the connection must have ended.
 func (r *refusalCheck) explain(ctx context.Context, err error) error {
 	refusal, isRefusal := errors.AsType[*conn.StatusError](err)
 	if !isRefusal || refusal.Code == imap.ResponseCodeTryCreate || refusal.Code == imap.ResponseCodeOverQuota {

@@ -172,7 +172,8 @@ func (p *Peeker) SettleValidity(ctx context.Context, status PeekedStatus) Peeked
 	return p.Statuses(ctx, []string{status.Name})[0]
 }
 
-// completeStatus finds the values that the server has left out of its answer to STATUS.
+// completeStatus finds the values that the server has left out of its answer to STATUS. So a
+// server that does not report UIDNEXT costs an EXAMINE for each mailbox and poll.
 func (p *Peeker) completeStatus(ctx context.Context, st *conn.Status) (PeekedStatus, error) {
 	d := &st.Data
 	if d.UIDValidity == 0 || d.UIDNext == 0 {

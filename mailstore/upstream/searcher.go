@@ -22,7 +22,8 @@ type searcher struct {
 var errSearchSize = errors.New("server has found too many messages")
 
 // Search implements mailstore.Searcher. It leaves out messages that are not in uids. If the server
-// can search for ASCII only (BADCHARSET), the error has this code and the kind Cannot.
+// can search for ASCII only (BADCHARSET), the error has this code and the kind Cannot. FROM, TO,
+// CC, BCC and SUBJECT reach the server unchanged, and not as HEADER.
 func (s *searcher) Search(ctx context.Context, box mailbox.ID, uids imap.UIDSet, key wire.SearchKey) (imap.UIDSet, error) {
 	p, err := s.find(ctx, box)
 	if err != nil {

@@ -143,8 +143,9 @@ func (s *Store) serverList() []*server {
 	return nil
 }
 
-// SetServers replaces the servers. A server with the same Name and Revision keeps its connections, and
-// gets the new limits and intervals. Users of the other ones, and users whom another server serves now, must log in again.
+// SetServers replaces the servers. A server with the same Name and Revision keeps its connections,
+// and gets the new limits and intervals. A new interval applies after the current wait. Users of
+// the other servers, and users whom another server serves now, must log in again.
 func (s *Store) SetServers(list []ServerOptions) {
 	old := s.serverList()
 	next := make([]*server, len(list))

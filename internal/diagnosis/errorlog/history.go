@@ -50,9 +50,9 @@ type Entry struct {
 
 // These limits keep a History below 20 MB.
 const (
-	maxText        = 400 // bytes of a text or cause
-	maxName        = 128 // bytes of any other string
-	entriesPerUser = 20
+	maxText        = 400  // bytes of a text or cause
+	maxName        = 128  // bytes of any other string
+	entriesPerUser = 20   // different refusals; the latest ones stay
 	maxEntries     = 5000 // of clients with a login, and as many of others
 )
 

@@ -38,6 +38,7 @@ type Problem struct {
 	Isolated bool `json:"isolated,omitempty"`
 	// UserCount is the number of users who are known to be affected, and Users has the first of
 	// their names. Users who have not tried to connect are not known.
+	// Beyond maxUsers, a user with clients on several nodes can count more than once.
 	UserCount int       `json:"user_count"`
 	Users     []string  `json:"users,omitempty"`
 	Count     int       `json:"count,omitempty"` // of the faults, in a note about one client

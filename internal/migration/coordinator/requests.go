@@ -169,7 +169,8 @@ func (c *Coordinator) confirm(ctx context.Context, r migrationRequest) error {
 }
 
 // pauseHere pauses a user on this node, and waits for the planned end of the sessions. It cuts off no
-// change: if one takes too long, it fails, and the session goes on.
+// change: if one takes too long, it fails, and the session goes on. For another node's request,
+// cluster.DefaultAnswerTimeout limits the wait too.
 func (c *Coordinator) pauseHere(ctx context.Context, r migrationRequest) error {
 	for _, name := range r.allNames() {
 		c.o.Gate.Pause(name, r.ID, r.Agent, r.Limit)

@@ -19,7 +19,8 @@ import (
 	"github.com/starling-mail/starling/mailstore/upstream/conn"
 )
 
-// A Single watches one account without a node and without a store.
+// A Single watches one account without a node and without a store. A mailbox that one run omits
+// keeps its position in the state file.
 type Single struct {
 	Dialer *conn.Dialer
 	User   string

@@ -15,6 +15,7 @@ import (
 
 const (
 	// A set is divided, so that each shard fits into one reply and is locked only briefly.
+	// Together, the shards have room for 8 million passwords or addresses.
 	shards    = 64
 	shardSize = 1 << 17
 	// maxNews is the largest number of records of one set that wait to be sent.

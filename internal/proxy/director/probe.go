@@ -15,7 +15,8 @@ const (
 	// probeTimeout is the time in which a service must greet.
 	probeTimeout = 3 * time.Second
 	// patientTimeout replaces it for a service that keeps connections waiting. Only after ten seconds
-	// does Dovecot say that it is not full, but waits for its authentication process.
+	// does Dovecot say that it is not full, but waits for its authentication process. Such a
+	// server counts as failing after about 25 seconds in all.
 	patientTimeout = 15 * time.Second
 )
 

@@ -26,7 +26,8 @@ const (
 	passesUnconfirmed
 )
 
-// judge examines a command. p is its first piece, and in is the input from p on.
+// judge examines a command. p is its first piece, and in is the input from p on. Only an APPEND
+// with a single message can pass unconfirmed, so each message of a MULTIAPPEND waits.
 func judge(p piece, in []byte) verdict {
 	h, announces := p.header()
 	if !announces || h.synchronizing || h.size > maxUnconfirmed {

@@ -24,7 +24,8 @@ var unfolder = strings.NewReplacer("\r\n ", " ", "\r\n\t", " ")
 
 // repairHeader returns a header that every server reads as being from sender, or false if it names
 // anybody else as its originator. Devices write malformed headers, and a server that finds no valid
-// From would name the account that has logged in.
+// From would name the account that has logged in. So it adds a missing From, quotes malformed
+// display names, and adds a missing empty line before the body.
 func repairHeader(header, sender string) (repaired string, ok bool) {
 	const byteOrderMark = "\ufeff"
 	var out strings.Builder

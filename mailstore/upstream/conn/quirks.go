@@ -180,7 +180,8 @@ func retriesWithoutSize(p *pending, e *StatusError) (retries bool) {
 
 // passwordLogin logs in by AUTHENTICATE PLAIN, or by LOGIN if the server refuses this mechanism
 // although it offers it. Servers lock users out after some wrong passwords. So LOGIN does not follow
-// a refusal of the password, and the Dialer remembers which command works.
+// a refusal of the password, and the Dialer remembers which command works. Until PLAIN has
+// succeeded once, a refusal without a clear reason costs a second attempt.
 func (c *Conn) passwordLogin(a Auth) error {
 	d := c.dialer
 	hasLogin := !c.caps.Has(imap.CapLoginDisabled)
