@@ -63,7 +63,7 @@ func (e *Error) Throttled() bool {
 	return microsoftCode.FindString(e.Description) == "AADSTS50196"
 }
 
-// The pauses after throttling.
+// The pauses after throttling. The provider's Retry-After replaces the default.
 const (
 	defaultThrottlePause = time.Minute // Microsoft's usual Retry-After
 	maxThrottlePause     = time.Hour   // a wrong header must not lock users out for days
