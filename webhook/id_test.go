@@ -3,7 +3,7 @@ package webhook
 import (
 	"testing"
 
-	"github.com/starling-mail/starling/internal/newmail"
+	"github.com/starling-mail/starling/internal/base/changeform"
 	"github.com/starling-mail/starling/mailbox"
 )
 
@@ -19,7 +19,7 @@ func TestOverlappingChangesHaveDifferentIDs(t *testing.T) {
 	if len(ids) != 4 {
 		t.Errorf("four different changes have %d IDs", len(ids))
 	}
-	if e := since(86); idOf(e) != newmail.ChangeID(e) {
+	if e := since(86); idOf(e) != changeform.ID(e) {
 		t.Error("a single change has another ID than in released versions")
 	}
 }

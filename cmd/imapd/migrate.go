@@ -17,6 +17,7 @@ import (
 	"github.com/starling-mail/starling/internal/base/display"
 	"github.com/starling-mail/starling/internal/migration"
 	"github.com/starling-mail/starling/internal/migration/plan"
+	"github.com/starling-mail/starling/internal/proxy/placement"
 )
 
 // migrateFlags are the flags of the command migrate.
@@ -235,7 +236,7 @@ func migrationLines(r migration.Result, isNew func(warning string) bool) (lines 
 	}
 	switch {
 	case len(r.Late) == 0:
-	case r.To == plan.Local:
+	case r.To == placement.LocalName:
 		add(`fetch this mail with "imapd import %s --from URL --user-there %s", without --expunge`, r.User, r.FromUser)
 	default:
 		add(`fetch this mail with "doveadm import", never with the copier (docs/guides/migration.md)`)

@@ -13,7 +13,7 @@ import (
 	"time"
 
 	"github.com/starling-mail/starling/internal/base/unprivileged"
-	"github.com/starling-mail/starling/internal/migration/plan"
+	"github.com/starling-mail/starling/internal/proxy/placement"
 )
 
 // errQuestion means that the copier has asked a question on its terminal. Another attempt would do so again.
@@ -63,7 +63,7 @@ func isQuestion(shown []byte) bool {
 }
 
 // environment returns the variables that describe one side. The built-in store has no host and no port.
-func (r *run) environment(prefix string, side plan.Side) []string {
+func (r *run) environment(prefix string, side placement.Side) []string {
 	first, _, _ := strings.Cut(side.Address, " ")
 	host, port, _ := net.SplitHostPort(first) // both are empty without an address
 	user := side.LoginName

@@ -4,7 +4,7 @@ import (
 	"slices"
 	"testing"
 
-	"github.com/starling-mail/starling/internal/migration/plan"
+	"github.com/starling-mail/starling/internal/proxy/placement"
 	"github.com/starling-mail/starling/mailbox"
 	"github.com/starling-mail/starling/transfer/remote"
 )
@@ -46,7 +46,7 @@ func TestLargestViewStays(t *testing.T) {
 	// An import leaves views out, even if an earlier one has copied them.
 	target := inventory{boxes: []remote.Mailbox{{LocalName: "Flagged", Messages: []remote.Message{archived}}}}
 	r := newBareRun(t)
-	r.plan.Target = plan.Side{}
+	r.plan.Target = placement.Side{}
 	r.source = backendWithMail(map[string]string{"EXAMINE": refusedForNow}).account()
 	r.source.headers = map[messageRef]digest{}
 	for _, m := range refsOf(source.boxes...) {

@@ -6,7 +6,7 @@ import (
 	"testing"
 
 	"github.com/starling-mail/starling/config"
-	"github.com/starling-mail/starling/internal/migration/plan"
+	"github.com/starling-mail/starling/internal/proxy/placement"
 	"github.com/starling-mail/starling/mailstore/upstream/conn"
 )
 
@@ -32,7 +32,7 @@ func TestScriptWithUncheckedTarget(t *testing.T) {
 	r := newBareRun(t)
 	r.Config = new(config.Config)
 	r.Config.Proxy.ManageSieve = "127.0.0.1:1"
-	r.plan.Target = plan.Side{} // the built-in store, without a master user
+	r.plan.Target = placement.Side{} // the built-in store, without a master user
 	r.script = "vacation"
 	r.checkScript(t.Context())
 	for _, want := range []string{`"vacation"`, "the target cannot be checked", "--master-user"} {

@@ -13,14 +13,14 @@ import (
 	"github.com/starling-mail/starling/admin"
 	"github.com/starling-mail/starling/e2e/testhost"
 	"github.com/starling-mail/starling/internal/diagnosis/status"
-	"github.com/starling-mail/starling/internal/migration/plan"
+	"github.com/starling-mail/starling/internal/proxy/placement"
 	"github.com/starling-mail/starling/mailstore/upstream/conn"
 	"github.com/starling-mail/starling/transfer/remote"
 )
 
 var seeds = flag.Uint64("seeds", 0, "number of random histories in TestHistories; default 2, or 6 with STARLING_E2E=1")
 
-var places = []string{"old", "new", plan.Local}
+var places = []string{"old", "new", placement.LocalName}
 
 // A model follows random operations on a lab. Its invariant: each acknowledged mail is in its user's
 // account, unless the user has deleted it, a restore has lost it, or a command has named it.
@@ -101,7 +101,7 @@ func (m *model) step(user string) {
 		m.getRefused(user)
 	case n >= 21 && u.recorded && m.hosts != nil && u.place == "old":
 		m.changeLookup(user)
-	case n >= 20 && u.place == plan.Local && u.target == "" && !u.refused:
+	case n >= 20 && u.place == placement.LocalName && u.target == "" && !u.refused:
 		m.loseAccount(user)
 	case n >= 20:
 		m.deliverToAnyName(user)
@@ -136,7 +136,7 @@ func (m *model) step(user string) {
 func (m *model) deliverToAnyName(user string) {
 	name := user
 	u, route := m.users[user], m.routes[user]
-	if route != plan.Local && (route == u.place || slices.Contains(u.visited, route)) {
+	if route != placement.LocalName && (route == u.place || slices.Contains(u.visited, route)) {
 		name = pick(m.r, namesOf(user))
 	}
 	if m.r.IntN(3) == 0 {
@@ -204,7 +204,7 @@ func (m *model) runMigration(user string) {
 	named := r.Kept != nil || strings.Contains(r.Error, "not seen at the source")
 	switch {
 	case r.Outcome == Migrated:
-		if u.place == "old" && target == plan.Local { // as for late mail: it must bring nothing back
+		if u.place == "old" && target == placement.LocalName { // as for late mail: it must bring nothing back
 			m.importMail(user, "old")
 		}
 		u.place = target
@@ -226,7 +226,7 @@ func (m *model) runMigration(user string) {
 func (m *model) importMail(user, from string) {
 	store := m.front.mail(user)
 	name, _, _ := strings.Cut(user, "@")
-	state, err := remote.OpenState(m.migrator(plan.Local).Imports, store.Account(), name, false)
+	state, err := remote.OpenState(m.migrator(placement.LocalName).Imports, store.Account(), name, false)
 	must(m.t, err)
 	dialer := &conn.Dialer{Addr: m.places[from].Addresses()["imap"], Security: conn.Plain}
 	dialer.Limits = conn.DefaultLimits()
@@ -241,7 +241,7 @@ func (m *model) getRefused(user string) {
 	u := m.users[user]
 	target := pick(m.r, slices.DeleteFunc(slices.Clone(places), func(place string) bool { return place == u.place }))
 	m.places[target].replaceUser(user)
-	if target == plan.Local && len(u.mails) > 0 {
+	if target == placement.LocalName && len(u.mails) > 0 {
 		m.importMail(user, u.place)
 	} else {
 		m.inject(target, user)
@@ -327,7 +327,7 @@ func (m *model) tryMove(user string) {
 	if !u.recorded {
 		return
 	}
-	to := pick(m.r, []string{"", "", "old", "new", plan.Local})
+	to := pick(m.r, []string{"", "", "old", "new", placement.LocalName})
 	err := m.move(user, to, false)
 	m.t.Logf("%s moves to %q: %v", user, to, err)
 	if to != "" && err != nil {
@@ -356,27 +356,27 @@ func (m *model) restoreStore() {
 	newMachine := m.r.IntN(2) == 0
 	for name, u := range m.users {
 		then := m.saved.users[name]
-		known := u.place == plan.Local || u.place == m.routes[name]
+		known := u.place == placement.LocalName || u.place == m.routes[name]
 		newMachine = newMachine && known && u.switches == then.switches && u.target == "" && then.target == "" && !u.refused
 	}
 	m.t.Logf("restore; on a new machine: %t", newMachine)
 	m.restore(m.saved.backup, newMachine)
 	for _, name := range slices.Sorted(maps.Keys(m.users)) {
 		u, then := m.users[name], m.saved.users[name]
-		involved := u.place == plan.Local || then.place == plan.Local
+		involved := u.place == placement.LocalName || then.place == placement.LocalName
 		switch {
 		case u.conflicted:
 		case involved && u.switches != then.switches:
 			// Without the record, the configuration decides, and nothing is known of a migration to the store.
-			isKnown := u.recorded || u.place != plan.Local
+			isKnown := u.recorded || u.place != placement.LocalName
 			if isKnown && !slices.Contains(m.front.problemsOf(name), status.MigrationConflict) {
 				m.t.Fatalf("%s was at %s and is at %s, but the status names no conflict", name, then.place, u.place)
 			}
 			u.conflicted = true
-		case u.place == plan.Local:
+		case u.place == placement.LocalName:
 			u.mails = slices.Clone(then.mails)
 			u.conflicted = u.target != "" // the copy may have mail that the source has lost
-		case u.target == plan.Local:
+		case u.target == placement.LocalName:
 			m.front.replaceUser(name) // the store may have the account of an earlier time
 			u.foreign = nil
 		}

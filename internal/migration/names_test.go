@@ -10,7 +10,7 @@ import (
 	"testing"
 
 	"github.com/starling-mail/starling/admin"
-	"github.com/starling-mail/starling/internal/migration/plan"
+	"github.com/starling-mail/starling/internal/proxy/placement"
 	"github.com/starling-mail/starling/mailbox"
 )
 
@@ -23,25 +23,25 @@ type namedUser struct {
 }
 
 var namedUsers = []namedUser{
-	{"migrated@example.org", []string{plan.Local}, "present", plan.Local},
-	{"migrated-removed@example.org", []string{plan.Local}, "removed", ""},
-	{"migrated-renamed@example.org", []string{plan.Local}, "renamed", ""},
-	{"migrated-disabled@example.org", []string{plan.Local}, "disabled", ""},
+	{"migrated@example.org", []string{placement.LocalName}, "present", placement.LocalName},
+	{"migrated-removed@example.org", []string{placement.LocalName}, "removed", ""},
+	{"migrated-renamed@example.org", []string{placement.LocalName}, "renamed", ""},
+	{"migrated-disabled@example.org", []string{placement.LocalName}, "disabled", ""},
 
 	// proxy.local has these names, and this domain.
-	{"listed@example.org", nil, "present", plan.Local},
+	{"listed@example.org", nil, "present", placement.LocalName},
 	{"listed-removed@example.org", nil, "removed", ""},
 	{"listed-renamed@example.org", nil, "renamed", ""},
 	{"listed-never@example.org", nil, "", ""},
-	{"domain@local.example", nil, "present", plan.Local},
+	{"domain@local.example", nil, "present", placement.LocalName},
 	{"domain-removed@local.example", nil, "removed", ""},
 	{"domain-never@local.example", nil, "", ""},
 	{"domain-left@local.example", []string{"new"}, "present", "new"},
 
-	{"backend@example.org", []string{plan.Local, "new"}, "present", "new"},
-	{"with+separator@example.org", []string{plan.Local, "new"}, "present", "new"},
-	{"unknown-to-lookup@example.org", []string{plan.Local, "looked-up"}, "present", ""},
-	{"backend-without-lmtp@example.org", []string{plan.Local, "no-lmtp"}, "present", ""},
+	{"backend@example.org", []string{placement.LocalName, "new"}, "present", "new"},
+	{"with+separator@example.org", []string{placement.LocalName, "new"}, "present", "new"},
+	{"unknown-to-lookup@example.org", []string{placement.LocalName, "looked-up"}, "present", ""},
+	{"backend-without-lmtp@example.org", []string{placement.LocalName, "no-lmtp"}, "present", ""},
 	{"retired@local.example", []string{"retired"}, "present", ""},
 }
 
@@ -80,8 +80,8 @@ func newNamesLab(t *testing.T) *lab {
 		if u.inStore != "" {
 			l.front.addUser(u.address)
 		}
-		if len(u.records) == 1 && u.records[0] != plan.Local { // only a move to the store begins a record
-			must(t, l.move(u.address, plan.Local, true))
+		if len(u.records) == 1 && u.records[0] != placement.LocalName { // only a move to the store begins a record
+			must(t, l.move(u.address, placement.LocalName, true))
 		}
 		for _, place := range u.records {
 			must(t, l.move(u.address, place, true))

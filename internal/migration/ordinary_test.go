@@ -12,6 +12,7 @@ import (
 	"github.com/emersion/go-imap/v2"
 
 	"github.com/starling-mail/starling/internal/migration/plan"
+	"github.com/starling-mail/starling/internal/proxy/placement"
 	"github.com/starling-mail/starling/mailbox"
 	"github.com/starling-mail/starling/transfer"
 )
@@ -64,17 +65,17 @@ func TestCopyOfEarlierReleaseWithOtherChanges(t *testing.T) {
 	inDeletedFolder, text := l.newMail()
 	must(t, appendTo(ctx, source, mailboxNamed(t, source, "Work").ID, transfer.Message{Received: time.Now()}, []byte(text)))
 	l.deliver(ada)
-	l.wantFailure(l.interrupt(ada, plan.Local), "--max-pause")
+	l.wantFailure(l.interrupt(ada, placement.LocalName), "--max-pause")
 	l.forgetSightings()
 	must(t, source.Delete(ctx, "Work"))
 	fileFirst(t, source, "Archive")
-	l.mustMigrate(ada, plan.Local)
+	l.mustMigrate(ada, placement.LocalName)
 	l.wantKept(inDeletedFolder)
 
-	l.wantFailure(l.interrupt(bob, plan.Local), "--max-pause")
+	l.wantFailure(l.interrupt(bob, placement.LocalName), "--max-pause")
 	must(t, os.Remove(filepath.Join(l.front.data(), plan.Folder, plan.FileName(bob, ".seen"))))
-	l.inject(plan.Local, bob) // takes a UID that the source has not given yet
-	l.wantFailure(l.migrate(bob, plan.Local), "not seen at the source")
+	l.inject(placement.LocalName, bob) // takes a UID that the source has not given yet
+	l.wantFailure(l.migrate(bob, placement.LocalName), "not seen at the source")
 }
 
 // fileFirst moves the first message of INBOX to another mailbox.
@@ -141,12 +142,12 @@ func TestViews(t *testing.T) {
 		box, err := source.CreateFor(ctx, "Important", []imap.MailboxAttr{imap.MailboxAttrImportant})
 		must(t, err)
 		must(t, appendTo(ctx, source, box.ID, transfer.Message{Received: m.Received}, m.text))
-		r := l.mustMigrate(user, plan.Local)
+		r := l.mustMigrate(user, placement.LocalName)
 		copied, _ := l.front.subjects(user, "Important")
 		if slices.Contains(r.LeftOut, "Important") != isView || (len(copied) == 0) != isView {
 			t.Errorf("got %+v and the copies %q, want that it is left out: %t", r, copied, isView)
 		}
-		if r := l.migrate(user, plan.Local); r.Outcome != Unchanged || r.Late != nil {
+		if r := l.migrate(user, placement.LocalName); r.Outcome != Unchanged || r.Late != nil {
 			t.Errorf("got %+v, want no late mail", r)
 		}
 	}

@@ -16,6 +16,7 @@ import (
 	"github.com/starling-mail/starling/internal/base/atomicfile"
 	"github.com/starling-mail/starling/internal/base/filelock"
 	"github.com/starling-mail/starling/internal/migration/plan"
+	"github.com/starling-mail/starling/internal/proxy/placement"
 	"github.com/starling-mail/starling/mailbox"
 	"github.com/starling-mail/starling/transfer/remote"
 )
@@ -128,7 +129,7 @@ func (r *run) findLateMail(ctx context.Context) error {
 	if rec.TargetInbox != 0 && rec.TargetInbox != target.inboxValidity() {
 		return fmt.Errorf("the account at the target has another UIDVALIDITY than at the switch, so it may have been replaced, and lack "+
 			`the mail: restore it, or run "imapd upstream move %s %s --yes" and migrate the user again`,
-			r.plan.User, cmp.Or(rec.Source.Upstream, plan.Local))
+			r.plan.User, cmp.Or(rec.Source.Upstream, placement.LocalName))
 	}
 	r.result.Late = rec.lateMail(source, target)
 	if len(r.result.Late) > 0 {

@@ -11,6 +11,7 @@ import (
 	"github.com/starling-mail/starling/admin"
 	"github.com/starling-mail/starling/internal/diagnosis/status"
 	"github.com/starling-mail/starling/internal/migration/plan"
+	"github.com/starling-mail/starling/internal/proxy/placement"
 )
 
 func (l *lab) records() (list []plan.Record) {
@@ -47,20 +48,20 @@ func TestRefusalIsRemembered(t *testing.T) {
 	dry.DryRun = true
 	l.wantFailure(dry.Migrate(t.Context(), ada), "in use")
 	l.wantFailure(l.migrate("nobody@example.org", "new"), "the source cannot be read")
-	l.wantFailure(l.migrate("nobody@example.org", plan.Local), "could not log in")
+	l.wantFailure(l.migrate("nobody@example.org", placement.LocalName), "could not log in")
 	l.wantFailure(l.migrate(bob, "mistyped"), "there is no [[upstream]]")
 	l.wantRecords()
 
-	l.wantFailure(l.migrate(ada, "new"), "in use")                  // by the command
-	l.wantFailure(l.migrate(carol, plan.Local), "could not log in") // by the server
+	l.wantFailure(l.migrate(ada, "new"), "in use")                           // by the command
+	l.wantFailure(l.migrate(carol, placement.LocalName), "could not log in") // by the server
 	l.wantRecords(ada+" old refused", carol+" old refused")
 	l.routes[ada] = "new"
-	l.routes[carol] = plan.Local
+	l.routes[carol] = placement.LocalName
 	l.restart()
 	l.wantSubjects(ada, subject)
 	l.wantProblems(ada, status.MigrationUnfinished)
 	l.wantFailure(l.migrate(ada, "new"), "in use") // the refusal is no claim on the target
-	l.wantFailure(l.migrate(carol, plan.Local), "could not log in")
+	l.wantFailure(l.migrate(carol, placement.LocalName), "could not log in")
 
 	l.places["new"].replaceUser(ada)
 	l.mustMigrate(ada, "new")
@@ -114,7 +115,7 @@ func TestAnyAttemptCanBeGivenUp(t *testing.T) {
 		l.restart()
 		l.places[target].replaceUser(ada)
 		l.mustMigrate(ada, target)
-		third := map[string]string{"new": plan.Local, plan.Local: "new"}[target]
+		third := map[string]string{"new": placement.LocalName, placement.LocalName: "new"}[target]
 		l.wantFailure(l.interrupt(ada, third), "--max-pause")
 		giveUp(false, ada+" "+target+" abandoned")
 		l.wantFailure(l.migrate(ada, third), "in use")
@@ -141,7 +142,7 @@ func (l *lab) wantConflict(user string, places ...string) {
 
 func TestThirdPlaceIsReported(t *testing.T) {
 	forEachTarget(t, func(l *lab, target string) {
-		third := map[string]string{"new": plan.Local, plan.Local: "new"}[target]
+		third := map[string]string{"new": placement.LocalName, placement.LocalName: "new"}[target]
 		subject := l.deliver(ada)
 		l.mustMigrate(ada, target)
 		l.wantProblems(ada)

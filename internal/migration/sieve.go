@@ -7,8 +7,8 @@ import (
 	"sync"
 	"time"
 
-	"github.com/starling-mail/starling/internal/migration/plan"
 	"github.com/starling-mail/starling/internal/proxy"
+	"github.com/starling-mail/starling/internal/proxy/placement"
 )
 
 const (
@@ -44,7 +44,7 @@ func (r *run) checkScript(ctx context.Context) {
 	}
 }
 
-func (r *run) activeScript(ctx context.Context, side plan.Side, a account) (string, error) {
+func (r *run) activeScript(ctx context.Context, side placement.Side, a account) (string, error) {
 	login := r.Master.Auth(r.plan.User)
 	switch {
 	case a.remote != nil:

@@ -27,7 +27,7 @@ func TestMailOfRemovedMigrant(t *testing.T) {
 	s := runSite(t, oldServerFor("*"))
 	for _, name := range []string{"gone@example.org", "restorable@example.org", "routed@example.org"} {
 		s.addMigrant(name)
-		_, err := s.migrations.Override(t.Context(), name, plan.Local)
+		_, err := s.migrations.Override(t.Context(), name, placement.LocalName)
 		s.must(err)
 		administer(s, admin.RemoveUser{User: name})
 	}

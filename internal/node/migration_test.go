@@ -13,6 +13,7 @@ import (
 	"github.com/starling-mail/starling/admin"
 	"github.com/starling-mail/starling/auth"
 	"github.com/starling-mail/starling/internal/migration/plan"
+	"github.com/starling-mail/starling/internal/proxy/placement"
 	"github.com/starling-mail/starling/internal/testsupport/testwait"
 	"github.com/starling-mail/starling/mailbox"
 )
@@ -71,12 +72,12 @@ func (s *testSite) addMigrant(name string, aliases ...string) {
 func TestMigrationNeedsItsPause(t *testing.T) {
 	t.Parallel()
 	s := runSite(t, migrationKeys)
-	_, err := s.reserve(migrant, plan.Local)
+	_, err := s.reserve(migrant, placement.LocalName)
 	s.fails(err, "could not log in")
 	s.addMigrant(migrant)
 
-	r := s.mustReserve(migrant, plan.Local)
-	_, err = s.reserve(migrant, plan.Local)
+	r := s.mustReserve(migrant, placement.LocalName)
+	_, err = s.reserve(migrant, placement.LocalName)
 	s.fails(err, "another command")
 	s.must(r.step(plan.Claim, 0))
 	s.must(r.step(plan.Pause, time.Millisecond))
@@ -88,7 +89,7 @@ func TestMigrationNeedsItsPause(t *testing.T) {
 	}
 	r.end()
 
-	r = s.mustReserve(migrant, plan.Local)
+	r = s.mustReserve(migrant, placement.LocalName)
 	s.must(r.step(plan.Pause, time.Hour))
 	r.end() // as if the command were killed
 	if !r.plan.Claimed || s.gate.Paused(migrant, r.plan.ID) {
@@ -96,7 +97,7 @@ func TestMigrationNeedsItsPause(t *testing.T) {
 	}
 	s.fails(r.step(plan.Switch, 0), "has ended")
 
-	r = s.mustReserve(migrant, plan.Local)
+	r = s.mustReserve(migrant, placement.LocalName)
 	s.must(r.step(plan.Pause, time.Hour))
 	s.must(r.step(plan.Switch, 0))
 	s.fails(r.step(plan.Claim, 0), "has ended")
@@ -104,7 +105,7 @@ func TestMigrationNeedsItsPause(t *testing.T) {
 	s.stop()
 
 	s.start(s.configure(migrationKeys), Options{})
-	r = s.mustReserve(migrant, plan.Local)
+	r = s.mustReserve(migrant, placement.LocalName)
 	if !r.plan.Arrived {
 		t.Errorf("after a restart: got %+v, want a user who has arrived", r.plan)
 	}
@@ -116,7 +117,7 @@ func TestUnfinishedMigrantKeepsName(t *testing.T) {
 	t.Parallel()
 	s := runSite(t, migrationKeys)
 	s.addMigrant(migrant)
-	r := s.mustReserve(migrant, plan.Local)
+	r := s.mustReserve(migrant, placement.LocalName)
 	s.must(r.step(plan.Claim, 0))
 	r.end()
 	_, err := admin.Do(t.Context(), s.admin, admin.RemoveUser{User: migrant})
@@ -133,7 +134,7 @@ func TestMigrantOfSourceCanLogIn(t *testing.T) {
 	s := newTestSite(t)
 	s.write("users", migrant+":{PLAIN}correct horse\n")
 	s.start(s.configure(migrationKeys+"\nauth.source = [{ name = 'file', kind = 'passwd-file', file = 'users' }]"), Options{})
-	r := s.mustReserve(migrant, plan.Local)
+	r := s.mustReserve(migrant, placement.LocalName)
 	copied, err := s.local.User(t.Context(), migrant)
 	s.must(err)
 	s.must(r.step(plan.Pause, time.Hour))
@@ -176,7 +177,7 @@ func TestMissingMigrantWithoutServer(t *testing.T) {
 	t.Parallel()
 	s := runSite(t, migrationKeys)
 	s.addMigrant(migrant)
-	_, err := s.migrations.Override(t.Context(), migrant, plan.Local)
+	_, err := s.migrations.Override(t.Context(), migrant, placement.LocalName)
 	s.must(err)
 	_, err = admin.Do(t.Context(), s.admin, admin.RemoveUser{User: migrant})
 	s.must(err)

@@ -9,14 +9,14 @@ import (
 	"github.com/starling-mail/starling/auth/source"
 	"github.com/starling-mail/starling/config"
 	"github.com/starling-mail/starling/internal/base/hostport"
-	"github.com/starling-mail/starling/internal/migration/plan"
 	"github.com/starling-mail/starling/internal/proxy/passthrough"
+	"github.com/starling-mail/starling/internal/proxy/placement"
 	"github.com/starling-mail/starling/mailstore/upstream/conn"
 )
 
 // ActiveScript returns the name of the active Sieve script on one side of a migration. It returns ""
 // if there is none, or if ManageSieve is not configured there.
-func ActiveScript(ctx context.Context, c *config.Config, side plan.Side, login conn.Auth, timeout time.Duration) (string, error) {
+func ActiveScript(ctx context.Context, c *config.Config, side placement.Side, login conn.Auth, timeout time.Duration) (string, error) {
 	p := New(Options{Config: func() *config.Config { return c }})
 	t, err := p.sieveTarget(side)
 	if errors.Is(err, errNoService) {
@@ -33,7 +33,7 @@ func ActiveScript(ctx context.Context, c *config.Config, side plan.Side, login c
 	return passthrough.ActiveScript(ctx, t, timeout)
 }
 
-func (p *Proxy) sieveTarget(side plan.Side) (*passthrough.Target, error) {
+func (p *Proxy) sieveTarget(side placement.Side) (*passthrough.Target, error) {
 	if side.IsLocal() {
 		return p.localTarget(auth.ProtocolSieve)
 	}

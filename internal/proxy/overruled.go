@@ -8,20 +8,19 @@ import (
 
 	"github.com/starling-mail/starling/auth"
 	"github.com/starling-mail/starling/config"
-	"github.com/starling-mail/starling/internal/migration/plan"
 	"github.com/starling-mail/starling/internal/proxy/gate"
 	"github.com/starling-mail/starling/internal/proxy/placement"
 )
 
 // Overruled returns the place that the configuration or a lookup names for the user of a record, if the
 // user's migrations have had nothing to do with that place. Otherwise it returns "". The result is
-// plan.Local for each user who matches no [[upstream]]. The lookups for which skip is true are not asked.
+// placement.LocalName for each user who matches no [[upstream]]. The lookups for which skip is true are not asked.
 // The error is a *LookupError.
 func (p *Proxy) Overruled(ctx context.Context, record placement.Record, skip func(lookup string) bool) (string, error) {
 	c := p.o.Config()
 	i := c.Upstream(record.User)
-	if i < 0 && !slices.Contains(record.KnownPlaces(), plan.Local) {
-		return plan.Local, nil
+	if i < 0 && !slices.Contains(record.KnownPlaces(), placement.LocalName) {
+		return placement.LocalName, nil
 	}
 	var upstreams []*config.Upstream
 	if i >= 0 {
@@ -119,7 +118,7 @@ func (r *Route) mayBeAt(place string) bool {
 // LeadsTo reports whether a user is served at a place, which has the form of plan.Request.To.
 func (p *Proxy) LeadsTo(ctx context.Context, user, place string) (bool, error) {
 	if !p.Serves(user) {
-		return place == plan.Local, nil
+		return place == placement.LocalName, nil
 	}
 	r, err := p.account(ctx, withoutClient(user, auth.ProtocolIMAP))
 	if err == nil {
@@ -127,7 +126,7 @@ func (p *Proxy) LeadsTo(ctx context.Context, user, place string) (bool, error) {
 	}
 	switch {
 	case gate.InStore(err) != "":
-		return place == plan.Local, nil
+		return place == placement.LocalName, nil
 	case isUnavailable(err):
 		return false, err
 	case err != nil: // the lookup lacks the user

@@ -4,7 +4,7 @@ import (
 	"testing"
 	"time"
 
-	"github.com/starling-mail/starling/internal/newmail"
+	"github.com/starling-mail/starling/internal/base/changeform"
 	"github.com/starling-mail/starling/mailbox"
 )
 
@@ -29,7 +29,7 @@ func TestOneIDForEachSpelling(t *testing.T) {
 					if e.Change == nil || e.Change.Truncated || len(e.Change.Added) == 0 {
 						continue
 					}
-					id := newmail.ChangeID(e)
+					id := changeform.ID(e)
 					accounts[id] = append(accounts[id], e.Account)
 				}
 			})
@@ -78,7 +78,7 @@ func TestOneIDForWriterAndObserver(t *testing.T) {
 			s.set(func() {
 				for _, e := range s.published {
 					if e.Change != nil && e.Name == mailbox.Inbox && e.Change.Prev != 0 {
-						ids = append(ids, newmail.ChangeID(e))
+						ids = append(ids, changeform.ID(e))
 					}
 				}
 			})

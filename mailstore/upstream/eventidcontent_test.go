@@ -5,7 +5,7 @@ import (
 
 	"github.com/emersion/go-imap/v2"
 
-	"github.com/starling-mail/starling/internal/newmail"
+	"github.com/starling-mail/starling/internal/base/changeform"
 	"github.com/starling-mail/starling/internal/proxy/connpool"
 	"github.com/starling-mail/starling/mailbox"
 	"github.com/starling-mail/starling/mailstore/upstream/conn"
@@ -33,14 +33,14 @@ func TestEventIDCoversContent(t *testing.T) {
 		"other keyword":         {ModSeq: 5, Flags: flags(1, "two")},
 		"same flag again":       {ModSeq: 7, Flags: flags(1, imap.FlagSeen)},
 	} {
-		id := newmail.ChangeID(b.withEventID(mailbox.ChangeEvent(&change)))
+		id := changeform.ID(b.withEventID(mailbox.ChangeEvent(&change)))
 		if other, isTaken := names[id]; isTaken {
 			t.Errorf("%q and %q have one ID", name, other)
 		}
 		names[id] = name
 
 		change.Counts.Unseen++ // another node may have asked for the counts later
-		if newmail.ChangeID(b.withEventID(mailbox.ChangeEvent(&change))) != id {
+		if changeform.ID(b.withEventID(mailbox.ChangeEvent(&change))) != id {
 			t.Errorf("%q has two IDs", name)
 		}
 	}

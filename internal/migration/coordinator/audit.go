@@ -12,7 +12,6 @@ import (
 	"github.com/starling-mail/starling/auth"
 	"github.com/starling-mail/starling/config"
 	"github.com/starling-mail/starling/internal/diagnosis/status"
-	"github.com/starling-mail/starling/internal/migration/plan"
 	"github.com/starling-mail/starling/internal/proxy"
 	"github.com/starling-mail/starling/internal/proxy/director"
 	"github.com/starling-mail/starling/internal/proxy/gate"
@@ -142,7 +141,7 @@ func (a *Audit) checkRecords(ctx context.Context) (findings []disagreement) {
 			findings = append(findings, earlier[record.User]...)
 			continue
 		}
-		if other == "" || other == plan.Local && !a.isMeantForStore(ctx, record) {
+		if other == "" || other == placement.LocalName && !a.isMeantForStore(ctx, record) {
 			continue
 		}
 		findings = append(findings, disagreement{record.User, decided, placePair{served: record.Place.String(), other: other}})

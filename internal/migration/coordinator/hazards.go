@@ -9,7 +9,6 @@ import (
 	"github.com/starling-mail/starling/config"
 	"github.com/starling-mail/starling/internal/base/display"
 	"github.com/starling-mail/starling/internal/diagnosis/status"
-	"github.com/starling-mail/starling/internal/migration/plan"
 	"github.com/starling-mail/starling/internal/proxy/placement"
 )
 
@@ -22,7 +21,7 @@ func (c *Coordinator) hasLeftSource(r placement.Record) bool {
 	if !r.Migration.Unfinished() || r.Place != "" {
 		return false
 	}
-	route := plan.Local
+	route := placement.LocalName
 	if u := c.o.Proxy.UpstreamOf(r.User); u != nil {
 		route = u.Name
 	}

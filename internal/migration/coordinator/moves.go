@@ -39,7 +39,7 @@ func (c *Coordinator) Override(ctx context.Context, user, to string) (unanswered
 func (c *Coordinator) recordForMove(user, target string) placement.Record {
 	record := c.o.Director.PlacementOf(user)
 	u := c.o.Proxy.UpstreamOf(user)
-	toStore := target == plan.Local && !c.isUpstream(target)
+	toStore := target == placement.LocalName && !c.isUpstream(target)
 	if record.User != "" || u == nil || !toStore && !c.o.Notes.hasConflict(user) || target == "" {
 		return record
 	}
@@ -61,7 +61,7 @@ func (c *Coordinator) move(ctx context.Context, record placement.Record, target 
 		return out, refuseMove("%s", reason)
 	}
 	place := placement.Local
-	if target != plan.Local || c.isUpstream(target) {
+	if target != placement.LocalName || c.isUpstream(target) {
 		place, err = c.o.Servers.PlaceNamed(target)
 		if err != nil {
 			return out, err

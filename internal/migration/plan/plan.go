@@ -4,10 +4,9 @@ package plan
 import (
 	"context"
 	"time"
-)
 
-// Local names the built-in store as the source or the target of a migration.
-const Local = "local"
+	"github.com/starling-mail/starling/internal/proxy/placement"
+)
 
 // A Coordinator carries out the parts of migrations that concern all nodes.
 type Coordinator interface {
@@ -45,7 +44,7 @@ type Dropped struct {
 // A Request asks for the migration of one user.
 type Request struct {
 	User string `json:"user" log:"user"`
-	// To is Local, a backend, or a server of a backend as UPSTREAM/ADDRESS.
+	// To is placement.LocalName, a backend, or a server of a backend as UPSTREAM/ADDRESS.
 	To string `json:"to" log:"server"`
 	// DryRun forbids the creation of the user's account in the built-in store.
 	DryRun bool `json:"dry_run,omitempty"`
@@ -55,10 +54,10 @@ type Request struct {
 
 // A Plan describes the two sides of a migration.
 type Plan struct {
-	ID     string `json:"id"`
-	User   string `json:"user"` // the normalised name of the account's user
-	Source Side   `json:"source"`
-	Target Side   `json:"target"`
+	ID     string         `json:"id"`
+	User   string         `json:"user"` // the normalised name of the account's user
+	Source placement.Side `json:"source"`
+	Target placement.Side `json:"target"`
 	// Arrived means that the target serves the user already. If a migration has brought the user there,
 	// Switched is its time, and Source its source. Otherwise both are zero.
 	Arrived  bool      `json:"arrived,omitempty"`
@@ -75,20 +74,6 @@ type Plan struct {
 	// Shared describes the mailboxes that a source in the built-in store shares with other accounts.
 	Shared []string `json:"shared,omitempty"`
 }
-
-// A Side is an account on a backend, or in the built-in store.
-type Side struct {
-	Name string `json:"name"` // as in Request.To
-	// The other fields are empty for the built-in store.
-	Upstream       string `json:"upstream,omitempty"`
-	Address        string `json:"address,omitempty"` // of the IMAP server
-	TLS            string `json:"tls,omitempty"`     // as in the configuration
-	AnyCertificate bool   `json:"any_certificate,omitempty"`
-	LoginName      string `json:"login_name,omitempty"`
-}
-
-// IsLocal reports whether the account is in the built-in store.
-func (s Side) IsLocal() bool { return s.Upstream == "" }
 
 // A Step continues a migration.
 type Step struct {
