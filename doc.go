@@ -29,7 +29,7 @@
 //
 // These can change or disappear in any release:
 //
-//   - latency, seldom and mailstore/memory;
+//   - latency, seldom and internal/mailstore/memory;
 //   - bench, e2e and internal, with all packages below them;
-//   - test helpers, whose names end in "test", such as mailstore/storetest.
+//   - test helpers, whose names end in "test", such as internal/mailstore/storetest.
 package starling

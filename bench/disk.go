@@ -17,9 +17,9 @@ import (
 
 	"github.com/starling-mail/starling/e2e/dovecot"
 	"github.com/starling-mail/starling/e2e/node"
+	"github.com/starling-mail/starling/e2e/pgtest"
 	"github.com/starling-mail/starling/internal/base/pause"
 	"github.com/starling-mail/starling/internal/testsupport/rawclient"
-	"github.com/starling-mail/starling/mailstore/postgres/pgtest"
 )
 
 // disk measures the bytes that mails with an attachment take.

@@ -8,7 +8,7 @@ import (
 
 	"golang.org/x/sync/errgroup"
 
-	"github.com/starling-mail/starling/bench/proc"
+	"github.com/starling-mail/starling/e2e/proc"
 	"github.com/starling-mail/starling/internal/base/defaults"
 	"github.com/starling-mail/starling/internal/base/pause"
 )

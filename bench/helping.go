@@ -12,9 +12,9 @@ import (
 	"github.com/emersion/go-imap/v2"
 	"github.com/emersion/go-imap/v2/imapclient"
 
-	"github.com/starling-mail/starling/bench/proc"
 	"github.com/starling-mail/starling/e2e/node"
-	"github.com/starling-mail/starling/mailstore/postgres/pgtest"
+	"github.com/starling-mail/starling/e2e/pgtest"
+	"github.com/starling-mail/starling/e2e/proc"
 )
 
 // helping measures the costs that the nodes of a cluster cause or spare each other.

@@ -11,7 +11,7 @@ import (
 	"syscall"
 	"time"
 
-	"github.com/starling-mail/starling/bench/proc"
+	"github.com/starling-mail/starling/e2e/proc"
 	"github.com/starling-mail/starling/internal/base/pause"
 )
 

@@ -15,7 +15,7 @@ import (
 	"github.com/starling-mail/starling/e2e/dovecot"
 	"github.com/starling-mail/starling/e2e/nginx"
 	"github.com/starling-mail/starling/e2e/node"
-	"github.com/starling-mail/starling/mailstore/postgres/pgtest"
+	"github.com/starling-mail/starling/e2e/pgtest"
 )
 
 const (

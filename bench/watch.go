@@ -11,9 +11,9 @@ import (
 	"slices"
 	"time"
 
-	"github.com/starling-mail/starling/bench/proc"
 	"github.com/starling-mail/starling/e2e/dovecot"
 	"github.com/starling-mail/starling/e2e/node"
+	"github.com/starling-mail/starling/e2e/proc"
 	"github.com/starling-mail/starling/e2e/testhost"
 	"github.com/starling-mail/starling/internal/testsupport/rawclient"
 )

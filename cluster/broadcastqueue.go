@@ -5,8 +5,8 @@ import (
 	"sync"
 
 	"github.com/starling-mail/starling/eventbus/codec"
-	"github.com/starling-mail/starling/internal/base/changeform"
 	"github.com/starling-mail/starling/internal/base/pause"
+	"github.com/starling-mail/starling/internal/format/changeform"
 	"github.com/starling-mail/starling/mailbox"
 )
 

@@ -29,7 +29,7 @@ type deadLetters struct {
 }
 
 // keepDeadLetter stores an unreadable frame. For each node, the log gets at most one line every 10
-// seconds (seldom.Every).
+// seconds (loglimit.Every).
 func (n *Node) keepDeadLetter(from string, err error, frame []byte) {
 	if ok, since := n.deadLetterLog.Due(from); ok {
 		n.log.Warn().Err(err).Str("from", from).Int("size", len(frame)).Int("and_before", since).

@@ -12,7 +12,7 @@ import (
 	"github.com/rs/zerolog"
 
 	"github.com/starling-mail/starling/internal/base/pause"
-	"github.com/starling-mail/starling/seldom"
+	"github.com/starling-mail/starling/internal/telemetry/loglimit"
 )
 
 // A Member is a node as gossip describes it.
@@ -46,7 +46,7 @@ type members struct {
 	joins chan netip.AddrPort
 
 	absences    absences
-	conflictLog seldom.Lines // by name
+	conflictLog loglimit.Lines // by name
 
 	mu           sync.Mutex
 	byName       map[string]Member

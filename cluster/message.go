@@ -5,7 +5,7 @@ import (
 	"errors"
 	"math"
 
-	"github.com/starling-mail/starling/internal/peers/nodemsg"
+	"github.com/starling-mail/starling/internal/format/nodemsg"
 )
 
 const (

@@ -6,7 +6,7 @@ import (
 	"slices"
 
 	"github.com/starling-mail/starling/eventbus/codec"
-	"github.com/starling-mail/starling/internal/peers/nodemsg"
+	"github.com/starling-mail/starling/internal/format/nodemsg"
 )
 
 // Limits on a node's metadata, in bytes. Together they stay below the limit of memberlist (512).

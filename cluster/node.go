@@ -18,8 +18,8 @@ import (
 	"github.com/starling-mail/starling/cluster/internal/interest"
 	"github.com/starling-mail/starling/eventbus"
 	"github.com/starling-mail/starling/eventbus/codec"
-	"github.com/starling-mail/starling/latency"
-	"github.com/starling-mail/starling/seldom"
+	"github.com/starling-mail/starling/internal/telemetry/latency"
+	"github.com/starling-mail/starling/internal/telemetry/loglimit"
 )
 
 // A Node is this process as a member of its cluster. It implements eventbus.Transport.
@@ -33,8 +33,8 @@ type Node struct {
 	meta          atomic.Pointer[meta]
 	network       Network
 	deadLetters   deadLetters
-	refusalLog    seldom.Lines // limits log lines about refused streams, by sender
-	deadLetterLog seldom.Lines // limits log lines about dead letters, by sender
+	refusalLog    loglimit.Lines // limits log lines about refused streams, by sender
+	deadLetterLog loglimit.Lines // limits log lines about dead letters, by sender
 	recent        *recent
 	repair        *repair                  // nil without a feed
 	broadcaster   *broadcaster             // nil without broadcasts

@@ -6,7 +6,7 @@ import (
 	"math"
 	"time"
 
-	"github.com/starling-mail/starling/internal/peers/nodemsg"
+	"github.com/starling-mail/starling/internal/format/nodemsg"
 )
 
 // maxRPCData is the largest number of bytes of a request or a reply in one frame. Larger requests

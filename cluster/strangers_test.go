@@ -11,7 +11,7 @@ import (
 
 	"github.com/rs/zerolog"
 
-	"github.com/starling-mail/starling/seldom"
+	"github.com/starling-mail/starling/internal/telemetry/loglimit"
 )
 
 // A logBuffer collects the lines of a log.
@@ -126,7 +126,7 @@ func TestGossipOfStrangers(t *testing.T) {
 		t.Error("a node from outside became a member")
 	}
 
-	rounds := 1 + int(time.Since(began)/seldom.Every)
+	rounds := 1 + int(time.Since(began)/loglimit.Every)
 	if lines := log.with("memberlist"); len(lines) > 15*rounds {
 		t.Errorf("%d lines in the log:\n%s", len(lines), strings.Join(lines[:20], ""))
 	}

@@ -13,7 +13,7 @@ import (
 	"github.com/rs/zerolog"
 
 	"github.com/starling-mail/starling/cluster/internal/gossip"
-	"github.com/starling-mail/starling/internal/peers/datagrams"
+	"github.com/starling-mail/starling/internal/telemetry/datagrams"
 )
 
 // A tcpNetwork is the Network used in production: memberlist for gossip, TLS over TCP for streams.

@@ -12,8 +12,8 @@ import (
 	"testing"
 
 	"github.com/starling-mail/starling/e2e/node"
+	"github.com/starling-mail/starling/e2e/pgtest"
 	"github.com/starling-mail/starling/e2e/testhost"
-	"github.com/starling-mail/starling/mailstore/postgres/pgtest"
 )
 
 // StartCluster starts nodes with a new PostgreSQL database. Each node has its own loopback

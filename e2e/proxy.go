@@ -13,9 +13,9 @@ import (
 	"github.com/emersion/go-imap/v2"
 	"github.com/emersion/go-imap/v2/imapclient"
 
-	"github.com/starling-mail/starling/bench/proc"
 	"github.com/starling-mail/starling/e2e/dovecot"
 	"github.com/starling-mail/starling/e2e/node"
+	"github.com/starling-mail/starling/e2e/proc"
 )
 
 // A ProxyCluster is a cluster in proxy mode with its backend.

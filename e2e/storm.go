@@ -16,8 +16,8 @@ import (
 	"github.com/jackc/pgx/v5"
 
 	"github.com/starling-mail/starling/e2e/node"
+	"github.com/starling-mail/starling/e2e/pgtest"
 	"github.com/starling-mail/starling/mailbox"
-	"github.com/starling-mail/starling/mailstore/postgres/pgtest"
 )
 
 // Soak returns the time for which tests of clusters under load repeat their steps; 0 means once. It

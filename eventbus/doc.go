@@ -3,7 +3,7 @@
 // The bus is fast but does not remember events. If a listener is too slow, the bus drops its events
 // and notifies the listener. The listener then reloads its state from the store. Package durable
 // has listeners that miss no event. The listeners of a program that embeds a node have their own
-// queues, in internal/eventlisteners.
+// queues, in internal/events/eventlisteners.
 //
 // Read bus.go first for publishing, then listener.go for scopes and registrations, and transport.go for
 // the contract with the cluster.

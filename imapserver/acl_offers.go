@@ -5,8 +5,8 @@ import (
 
 	"github.com/rs/zerolog"
 
+	"github.com/starling-mail/starling/internal/mailstore/sharing"
 	"github.com/starling-mail/starling/mailbox"
-	"github.com/starling-mail/starling/sharing"
 )
 
 // answerOffer accepts or declines all mailboxes that another user shares with this one. A user

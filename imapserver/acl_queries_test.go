@@ -12,12 +12,12 @@ import (
 
 	"github.com/starling-mail/starling/eventbus"
 	"github.com/starling-mail/starling/imapserver"
-	"github.com/starling-mail/starling/imapserver/imaptest"
+	"github.com/starling-mail/starling/internal/mailstore/memory"
+	"github.com/starling-mail/starling/internal/mailstore/sharing"
+	"github.com/starling-mail/starling/internal/testsupport/imaptest"
 	"github.com/starling-mail/starling/internal/testsupport/testwait"
+	"github.com/starling-mail/starling/internal/tracker"
 	"github.com/starling-mail/starling/mailbox"
-	"github.com/starling-mail/starling/mailstore/memory"
-	"github.com/starling-mail/starling/sharing"
-	"github.com/starling-mail/starling/tracker"
 )
 
 // TestOwnMailboxesNeedNoRights shows that commands of a user without shared mailboxes ask the store

@@ -4,10 +4,9 @@ import (
 	"context"
 	"slices"
 
-	"github.com/starling-mail/starling/auth"
-	"github.com/starling-mail/starling/imapserver/wire"
+	"github.com/starling-mail/starling/internal/auth"
 	"github.com/starling-mail/starling/internal/base/optional"
-	"github.com/starling-mail/starling/internal/base/separator"
+	"github.com/starling-mail/starling/internal/format/imapwire"
 	"github.com/starling-mail/starling/mailbox"
 )
 
@@ -18,7 +17,7 @@ type ApplePush interface {
 	Seal(u *mailbox.User, shown auth.Credentials) uint64
 	// Register adds or renews a device, and returns the topic on which it must listen. The mailboxes
 	// exist, and belong to the user; those of a relayed client are not checked.
-	Register(ctx context.Context, user string, seal uint64, a wire.ApplePush) (topic string, err error)
+	Register(ctx context.Context, user string, seal uint64, a imapwire.ApplePush) (topic string, err error)
 	// Refused is called after a login with a wrong password.
 	Refused(ctx context.Context, shown auth.Credentials)
 }
@@ -50,11 +49,11 @@ func (c *conn) applePush() error {
 	spelling := optional.Spelling{Separator: c.dec.Delimiter, UTF7: !c.dec.UTF8, Written: map[string]string{}}
 	var found []string // decoded, but not in the store's spelling
 	for _, written := range names {
-		name, valid := wire.DecodeMailbox(written, c.dec.UTF8)
+		name, valid := imapwire.DecodeMailbox(written, c.dec.UTF8)
 		if !valid {
 			continue
 		}
-		name = separator.Exchange(name, c.dec.Delimiter)
+		name = imapwire.ExchangeSeparator(name, c.dec.Delimiter)
 		stored, err := c.storedName(name)
 		switch kind := mailbox.KindOf(err); {
 		case err == nil && !slices.Contains(a.Mailboxes, stored):
@@ -84,7 +83,7 @@ func (c *conn) applePush() error {
 
 // readApplePush reads the arguments, but does not decode the names of mailboxes. A push has hashes of
 // names, so the device recognizes only its own spelling.
-func (c *conn) readApplePush() (wire.ApplePush, error) {
+func (c *conn) readApplePush() (imapwire.ApplePush, error) {
 	defer c.configure()
 	c.dec.UTF8 = true
 	c.dec.Delimiter = 0
@@ -92,9 +91,9 @@ func (c *conn) readApplePush() (wire.ApplePush, error) {
 }
 
 // registerDevice is ApplePush.Register, with the spelling if the implementation keeps it.
-func (c *conn) registerDevice(a wire.ApplePush, spelling optional.Spelling) (topic string, err error) {
+func (c *conn) registerDevice(a imapwire.ApplePush, spelling optional.Spelling) (topic string, err error) {
 	devices := c.srv.opts.ApplePush
-	if registrar, ok := devices.(optional.SpellingRegistrar[wire.ApplePush]); ok {
+	if registrar, ok := devices.(optional.SpellingRegistrar[imapwire.ApplePush]); ok {
 		return registrar.RegisterWithSpelling(c.ctx(), c.user.Name, c.pushSeal, a, spelling)
 	}
 	return devices.Register(c.ctx(), c.user.Name, c.pushSeal, a)

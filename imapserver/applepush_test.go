@@ -6,10 +6,10 @@ import (
 	"slices"
 	"testing"
 
-	"github.com/starling-mail/starling/auth"
 	"github.com/starling-mail/starling/imapserver"
-	"github.com/starling-mail/starling/imapserver/wire"
+	"github.com/starling-mail/starling/internal/auth"
 	"github.com/starling-mail/starling/internal/base/optional"
+	"github.com/starling-mail/starling/internal/format/imapwire"
 	"github.com/starling-mail/starling/mailbox"
 )
 
@@ -25,14 +25,14 @@ type plainDevices chan registration
 func (plainDevices) Seal(*mailbox.User, auth.Credentials) uint64 { return 1 }
 func (plainDevices) Refused(context.Context, auth.Credentials)   {}
 
-func (d plainDevices) Register(_ context.Context, _ string, _ uint64, a wire.ApplePush) (string, error) {
+func (d plainDevices) Register(_ context.Context, _ string, _ uint64, a imapwire.ApplePush) (string, error) {
 	d <- registration{mailboxes: a.Mailboxes}
 	return "topic", nil
 }
 
 type spellingDevices struct{ plainDevices }
 
-func (d spellingDevices) RegisterWithSpelling(_ context.Context, _ string, _ uint64, a wire.ApplePush, s optional.Spelling) (string, error) {
+func (d spellingDevices) RegisterWithSpelling(_ context.Context, _ string, _ uint64, a imapwire.ApplePush, s optional.Spelling) (string, error) {
 	d.plainDevices <- registration{mailboxes: a.Mailboxes, spelling: s}
 	return "topic", nil
 }

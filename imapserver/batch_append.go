@@ -4,9 +4,9 @@ import (
 	"context"
 	"slices"
 
-	"github.com/starling-mail/starling/imapserver/wire"
+	"github.com/starling-mail/starling/internal/format/imapwire"
+	"github.com/starling-mail/starling/internal/mailstore"
 	"github.com/starling-mail/starling/internal/proxy/contract"
-	"github.com/starling-mail/starling/mailstore"
 )
 
 // An appendBatch is a batch of APPEND, each with one message of at most smallMessage bytes.
@@ -17,7 +17,7 @@ type appendBatch struct {
 	results      []contract.Result[mailstore.Appended]
 }
 
-func (b *appendBatch) add(d *wire.Decoder) bool {
+func (b *appendBatch) add(d *imapwire.Decoder) bool {
 	c := b.conn
 	args, err := d.Append()
 	if err != nil || args.Catenate || args.Message.Size > smallMessage || c.checkMessage(&args) != nil {

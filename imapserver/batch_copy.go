@@ -3,10 +3,10 @@ package imapserver
 import (
 	"context"
 
-	"github.com/starling-mail/starling/imapserver/wire"
+	"github.com/starling-mail/starling/internal/format/imapwire"
+	"github.com/starling-mail/starling/internal/format/uidset"
+	"github.com/starling-mail/starling/internal/mailstore"
 	"github.com/starling-mail/starling/internal/proxy/contract"
-	"github.com/starling-mail/starling/mailbox/uidset"
-	"github.com/starling-mail/starling/mailstore"
 )
 
 // A copyBatch is a batch of UID COPY, or of UID MOVE.
@@ -21,7 +21,7 @@ type copyBatch struct {
 	results      []contract.Result[mailstore.Copied]
 }
 
-func (b *copyBatch) add(d *wire.Decoder) bool {
+func (b *copyBatch) add(d *imapwire.Decoder) bool {
 	c := b.conn
 	args, err := d.Copy(true)
 	if err != nil || c.mayTransfer(b.mode) != nil {

@@ -5,11 +5,11 @@ import (
 	"context"
 	"slices"
 
-	"github.com/starling-mail/starling/imapserver/wire"
+	"github.com/starling-mail/starling/internal/format/imapwire"
+	"github.com/starling-mail/starling/internal/format/uidset"
+	"github.com/starling-mail/starling/internal/mailstore"
 	"github.com/starling-mail/starling/internal/proxy/contract"
-	"github.com/starling-mail/starling/mailbox/uidset"
-	"github.com/starling-mail/starling/mailstore"
-	"github.com/starling-mail/starling/tracker"
+	"github.com/starling-mail/starling/internal/tracker"
 )
 
 // maxBatchDownloads limits the messages of one command that asks for sections. A backend may send them before
@@ -30,7 +30,7 @@ type fetchBatch struct {
 	done    func()
 }
 
-func (b *fetchBatch) add(d *wire.Decoder) bool {
+func (b *fetchBatch) add(d *imapwire.Decoder) bool {
 	c := b.conn
 	args, err := d.Fetch(true)
 	if err != nil || args.ChangedSince > 0 || args.Partial != nil || c.checkFetch(&args) != nil {

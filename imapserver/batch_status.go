@@ -3,10 +3,10 @@ package imapserver
 import (
 	"context"
 
-	"github.com/starling-mail/starling/imapserver/wire"
+	"github.com/starling-mail/starling/internal/format/imapwire"
+	"github.com/starling-mail/starling/internal/mailstore"
 	"github.com/starling-mail/starling/internal/proxy/contract"
 	"github.com/starling-mail/starling/mailbox"
-	"github.com/starling-mail/starling/mailstore"
 )
 
 // A statusBatch is a batch of STATUS commands. Either the backend's responses are passed on for all
@@ -14,7 +14,7 @@ import (
 type statusBatch struct {
 	conn *conn
 	// args has the commands whose items Starling knows, and answers from a lookup.
-	args []wire.Status
+	args []imapwire.Status
 	// passed has the commands with other items, which only the backend can answer.
 	passed []mailstore.Passed
 
@@ -23,13 +23,13 @@ type statusBatch struct {
 	answers []contract.Result[contract.PassedAnswer]
 }
 
-func (b *statusBatch) add(d *wire.Decoder) bool {
+func (b *statusBatch) add(d *imapwire.Decoder) bool {
 	c := b.conn
 	list, err := d.Arguments()
 	if err != nil {
 		return false
 	}
-	args, err := reread(c, list, (*wire.Decoder).Status)
+	args, err := reread(c, list, (*imapwire.Decoder).Status)
 	if err != nil {
 		return false
 	}

@@ -3,7 +3,7 @@ package imapserver
 import (
 	"context"
 
-	"github.com/starling-mail/starling/imapserver/wire"
+	"github.com/starling-mail/starling/internal/format/imapwire"
 	"github.com/starling-mail/starling/internal/proxy/contract"
 )
 
@@ -14,7 +14,7 @@ type storeBatch struct {
 	group    storeGroup
 }
 
-func (b *storeBatch) add(d *wire.Decoder) bool {
+func (b *storeBatch) add(d *imapwire.Decoder) bool {
 	c := b.conn
 	args, err := d.Store(true)
 	if err != nil || args.Other != nil || c.mayStoreOrExpunge() != nil || args.Conditional && !c.sendsModSeq() {

@@ -6,7 +6,7 @@ import (
 	"github.com/emersion/go-imap/v2"
 	"github.com/rs/zerolog"
 
-	"github.com/starling-mail/starling/imapserver/wire"
+	"github.com/starling-mail/starling/internal/format/imapwire"
 	"github.com/starling-mail/starling/mailbox"
 )
 
@@ -121,7 +121,7 @@ func (c *conn) announceUpTo(highest imap.UID) error {
 
 // announceSearched is announceNamed for the UIDs among search keys. Some clients look for new mail
 // only by searching, so it does not rely on the last poll of a mailbox.
-func (c *conn) announceSearched(keys wire.SearchKey) error {
+func (c *conn) announceSearched(keys imapwire.SearchKey) error {
 	if err := c.catchUp(unwatchedChanges); err != nil {
 		return err
 	}
@@ -129,8 +129,8 @@ func (c *conn) announceSearched(keys wire.SearchKey) error {
 		return err
 	}
 	var highest imap.UID
-	wire.EveryKey(keys, func(key wire.SearchKey) bool {
-		if k, isSet := key.(wire.SearchSet); isSet {
+	imapwire.EveryKey(keys, func(key imapwire.SearchKey) bool {
+		if k, isSet := key.(imapwire.SearchSet); isSet {
 			uids, _ := k.Set.(imap.UIDSet)
 			highest = max(highest, highestNamed(uids))
 		}

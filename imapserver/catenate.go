@@ -8,9 +8,9 @@ import (
 
 	"github.com/emersion/go-imap/v2"
 
-	"github.com/starling-mail/starling/imapserver/wire"
+	"github.com/starling-mail/starling/internal/format/imapwire"
+	"github.com/starling-mail/starling/internal/mailstore"
 	"github.com/starling-mail/starling/mailbox"
-	"github.com/starling-mail/starling/mailstore"
 )
 
 // A catenation reads a message that consists of parts (RFC 4469 §3). It implements io.Reader. No
@@ -19,9 +19,9 @@ type catenation struct {
 	*conn
 	limit int64 // octets that the message may have
 
-	part wire.AppendPart // the current part
-	data io.Reader       // the rest of the current part; nil: the next part must be opened
-	url  *urlPart        // the current part, if it is a URL
+	part imapwire.AppendPart // the current part
+	data io.Reader           // the rest of the current part; nil: the next part must be opened
+	url  *urlPart            // the current part, if it is a URL
 	last urlMessage
 	size int64 // octets read so far
 	err  error // the end of the message, or the first failure
@@ -108,7 +108,7 @@ func (r *catenation) closeURL() (err error) {
 
 // openPart opens the data of a URL in APPEND. The URL must be relative (RFC 4469 §3).
 func (r *catenation) openPart(s string) (*urlPart, error) {
-	u, err := wire.ParseURL(s)
+	u, err := imapwire.ParseURL(s)
 	var part *urlPart
 	switch {
 	case err != nil:

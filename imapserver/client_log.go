@@ -9,13 +9,13 @@ import (
 	"github.com/emersion/go-imap/v2"
 	"github.com/rs/zerolog"
 
-	"github.com/starling-mail/starling/auth"
-	"github.com/starling-mail/starling/internal/diagnosis/tracing"
+	"github.com/starling-mail/starling/internal/auth"
+	"github.com/starling-mail/starling/internal/telemetry/tracing"
 	"github.com/starling-mail/starling/mailbox"
 )
 
 // logFailure logs a failure of the server or store. It logs each cause at most once in 10 seconds
-// (package seldom). command is empty if the failure has nothing to do with a command.
+// (package loglimit). command is empty if the failure has nothing to do with a command.
 func (c *client) logFailure(level zerolog.Level, command string, err error, what string) {
 	cause := what
 	if e, ok := errors.AsType[*mailbox.Error](err); ok {

@@ -6,10 +6,10 @@ import (
 
 	"github.com/emersion/go-sasl"
 
-	"github.com/starling-mail/starling/auth"
-	"github.com/starling-mail/starling/internal/logincheck"
+	"github.com/starling-mail/starling/internal/auth"
+	"github.com/starling-mail/starling/internal/auth/logincheck"
+	"github.com/starling-mail/starling/internal/mailstore"
 	"github.com/starling-mail/starling/mailbox"
-	"github.com/starling-mail/starling/mailstore"
 )
 
 // This file has the user of a client, and decides whether its login is still valid.

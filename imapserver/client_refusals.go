@@ -10,7 +10,7 @@ import (
 
 	"github.com/emersion/go-imap/v2"
 
-	"github.com/starling-mail/starling/internal/diagnosis/errorlog"
+	"github.com/starling-mail/starling/internal/telemetry/errorlog"
 	"github.com/starling-mail/starling/mailbox"
 )
 

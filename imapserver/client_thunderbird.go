@@ -7,8 +7,8 @@ import (
 
 	"github.com/emersion/go-imap/v2"
 
-	"github.com/starling-mail/starling/imapserver/wire"
-	"github.com/starling-mail/starling/internal/base/ending"
+	"github.com/starling-mail/starling/internal/format/imapwire"
+	"github.com/starling-mail/starling/internal/frontend/ending"
 )
 
 // After BYE, Thunderbird forgets its command, and stays away until its next scheduled check. If the connection
@@ -142,7 +142,7 @@ func (c *client) LastSent() time.Time {
 }
 
 // encodeGoodbye writes Thunderbird's last responses. Any goroutine may call it.
-func (t *thunderbirdState) encodeGoodbye(e *wire.Encoder, c *client, bye *byeError) {
+func (t *thunderbirdState) encodeGoodbye(e *imapwire.Encoder, c *client, bye *byeError) {
 	unanswered := t.needsGoodbye()
 	download := t.download.Load()
 	if !bye.planned || c.work.Urgent() || unanswered && download == nil {

@@ -5,9 +5,9 @@ import (
 
 	"github.com/emersion/go-imap/v2"
 
-	"github.com/starling-mail/starling/imapserver/wire"
+	"github.com/starling-mail/starling/internal/format/imapwire"
+	"github.com/starling-mail/starling/internal/tracker"
 	"github.com/starling-mail/starling/msn"
-	"github.com/starling-mail/starling/tracker"
 )
 
 // A searchContext is a SEARCH or SORT with the return option UPDATE: the client is told when the
@@ -16,11 +16,11 @@ type searchContext struct {
 	tag   string // of the SEARCH or SORT
 	byUID bool   // the result has UIDs, not sequence numbers
 	keys  contextKeys
-	fetch *wire.FetchItems // to send for each new message in the result (RFC 5465 §7); nil: none
+	fetch *imapwire.FetchItems // to send for each new message in the result (RFC 5465 §7); nil: none
 
 	result msn.Index // the messages in the result, as the client knows it
 	// For SORT, criteria has the sort criteria, and order the messages of result in their order.
-	criteria []wire.SortCriterion
+	criteria []imapwire.SortCriterion
 	order    []imap.UID
 
 	// The state of the mailbox, and the last message that the client knew, when the search began.
@@ -51,7 +51,7 @@ func (s *session) context(tag string) *searchContext {
 
 // newContext returns a searchContext for a SEARCH or SORT, or nil if the client has not requested
 // UPDATE. When the client has got the result, the caller passes the searchContext to startContext.
-func (cmd searchCommands) newContext(args *wire.Search) (*searchContext, error) {
+func (cmd searchCommands) newContext(args *imapwire.Search) (*searchContext, error) {
 	if !args.Update {
 		return nil, nil
 	}
@@ -83,7 +83,7 @@ func (cmd searchCommands) startContext(x *searchContext, s *search, uids []imap.
 	case x.keys.ages:
 		cmd.enc.NoUpdate(x.tag, "no changes are reported for OLDER and YOUNGER")
 		return
-	case slices.ContainsFunc(x.criteria, func(by wire.SortCriterion) bool { return by.Key == wire.SortRelevancy }):
+	case slices.ContainsFunc(x.criteria, func(by imapwire.SortCriterion) bool { return by.Key == imapwire.SortRelevancy }):
 		cmd.enc.NoUpdate(x.tag, "no changes are reported for results sorted by RELEVANCY")
 		return
 	}

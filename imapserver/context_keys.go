@@ -5,15 +5,15 @@ import (
 
 	"github.com/emersion/go-imap/v2"
 
-	"github.com/starling-mail/starling/imapserver/wire"
-	"github.com/starling-mail/starling/mailbox/uidset"
+	"github.com/starling-mail/starling/internal/format/imapwire"
+	"github.com/starling-mail/starling/internal/format/uidset"
 	"github.com/starling-mail/starling/msn"
 )
 
 // contextKeys are the keys of a search that is repeated for new and changed messages.
 type contextKeys struct {
 	// A message must match all keys. Its result for the lasting ones never changes.
-	changing, lasting wire.SearchAnd
+	changing, lasting imapwire.SearchAnd
 	// If there are keys of both kinds, decided has the messages whose result for the lasting keys is
 	// known, and matching those of them that match.
 	decided, matching msn.Index
@@ -23,7 +23,7 @@ type contextKeys struct {
 }
 
 // set sets the keys.
-func (k *contextKeys) set(s *session, keys wire.SearchAnd) {
+func (k *contextKeys) set(s *session, keys imapwire.SearchAnd) {
 	for _, key := range k.fixAll(s, keys) {
 		if unchanging(key) {
 			k.lasting = append(k.lasting, key)
@@ -35,17 +35,17 @@ func (k *contextKeys) set(s *session, keys wire.SearchAnd) {
 
 // fix replaces sequence numbers and "$" in key by the UIDs of the messages that they mean now (RFC
 // 5267 §4.3).
-func (k *contextKeys) fix(s *session, key wire.SearchKey) wire.SearchKey {
+func (k *contextKeys) fix(s *session, key imapwire.SearchKey) imapwire.SearchKey {
 	switch key := key.(type) {
-	case wire.SearchAnd:
-		return wire.SearchAnd(k.fixAll(s, key))
-	case wire.SearchOr:
-		return wire.SearchOr(k.fixAll(s, key))
-	case wire.SearchNot:
-		return wire.SearchNot{Key: k.fix(s, key.Key)}
-	case wire.SearchAge:
+	case imapwire.SearchAnd:
+		return imapwire.SearchAnd(k.fixAll(s, key))
+	case imapwire.SearchOr:
+		return imapwire.SearchOr(k.fixAll(s, key))
+	case imapwire.SearchNot:
+		return imapwire.SearchNot{Key: k.fix(s, key.Key)}
+	case imapwire.SearchAge:
 		k.ages = true
-	case wire.SearchSet:
+	case imapwire.SearchSet:
 		var uids imap.UIDSet
 		switch set := key.Set.(type) {
 		case imap.SeqSet:
@@ -58,15 +58,15 @@ func (k *contextKeys) fix(s *session, key wire.SearchKey) wire.SearchKey {
 			uids = s.saved
 		}
 		if len(uids) == 0 {
-			return wire.SearchNot{Key: wire.SearchAnd{}} // an empty UIDSet could mean "$"
+			return imapwire.SearchNot{Key: imapwire.SearchAnd{}} // an empty UIDSet could mean "$"
 		}
-		return wire.SearchSet{Set: uids}
+		return imapwire.SearchSet{Set: uids}
 	}
 	return key
 }
 
-func (k *contextKeys) fixAll(s *session, keys []wire.SearchKey) []wire.SearchKey {
-	fixed := make([]wire.SearchKey, len(keys))
+func (k *contextKeys) fixAll(s *session, keys []imapwire.SearchKey) []imapwire.SearchKey {
+	fixed := make([]imapwire.SearchKey, len(keys))
 	for i, key := range keys {
 		fixed[i] = k.fix(s, key)
 	}
@@ -79,7 +79,7 @@ func (k *contextKeys) find(sr *searcher, uids imap.UIDSet) (imap.UIDSet, error) 
 	known := among(&k.decided, uids)
 	var result imap.UIDSet
 	if candidates := among(&k.matching, known); len(candidates) > 0 {
-		found, err := sr.find(sr.newSearch(), slices.Concat(k.changing, wire.SearchAnd{wire.SearchSet{Set: candidates}}))
+		found, err := sr.find(sr.newSearch(), slices.Concat(k.changing, imapwire.SearchAnd{imapwire.SearchSet{Set: candidates}}))
 		if err != nil {
 			return nil, err
 		}
@@ -90,7 +90,7 @@ func (k *contextKeys) find(sr *searcher, uids imap.UIDSet) (imap.UIDSet, error) 
 		return result, nil
 	}
 	s := sr.newSearch()
-	found, err := sr.find(s, slices.Concat(k.changing, k.lasting, wire.SearchAnd{wire.SearchSet{Set: rest}}))
+	found, err := sr.find(s, slices.Concat(k.changing, k.lasting, imapwire.SearchAnd{imapwire.SearchSet{Set: rest}}))
 	if err != nil {
 		return nil, err
 	}
@@ -108,7 +108,7 @@ func (k *contextKeys) remember(s *search, found []imap.UID) {
 		k.decided.Add(uid)
 		k.matching.Add(uid)
 	}
-	if slices.ContainsFunc(k.changing, func(key wire.SearchKey) bool { return !needsOnlyFlags(key) }) {
+	if slices.ContainsFunc(k.changing, func(key imapwire.SearchKey) bool { return !needsOnlyFlags(key) }) {
 		return // a message may not match for other reasons than the lasting keys
 	}
 	for _, r := range s.decided {

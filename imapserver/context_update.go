@@ -7,17 +7,17 @@ import (
 
 	"github.com/emersion/go-imap/v2"
 
-	"github.com/starling-mail/starling/imapserver/wire"
-	"github.com/starling-mail/starling/mailbox/uidset"
+	"github.com/starling-mail/starling/imapserver/internal/sorting"
+	"github.com/starling-mail/starling/internal/format/imapwire"
+	"github.com/starling-mail/starling/internal/format/uidset"
+	"github.com/starling-mail/starling/internal/tracker"
 	"github.com/starling-mail/starling/msn"
-	"github.com/starling-mail/starling/sorting"
-	"github.com/starling-mail/starling/tracker"
 )
 
 // A contextUpdater keeps the results of a session's searchContexts up to date, and writes their changes.
 type contextUpdater struct {
 	client   contextClient
-	enc      *wire.Encoder
+	enc      *imapwire.Encoder
 	enabled  extension
 	session  *session
 	searcher *searcher
@@ -27,7 +27,7 @@ type contextUpdater struct {
 // A contextClient is the part of a conn that a contextUpdater uses.
 type contextClient interface {
 	ctx() context.Context
-	fetchFound(requested *wire.FetchItems, uids imap.UIDSet) error
+	fetchFound(requested *imapwire.FetchItems, uids imap.UIDSet) error
 	flushFull() error
 }
 
@@ -224,7 +224,7 @@ func (cu contextUpdater) reorder(x *searchContext, removed, added *imap.UIDSet) 
 }
 
 // fetchFound sends the items that the client has requested for new messages in a result.
-func (c *conn) fetchFound(requested *wire.FetchItems, uids imap.UIDSet) error {
+func (c *conn) fetchFound(requested *imapwire.FetchItems, uids imap.UIDSet) error {
 	items := *requested
 	items.UID, items.ModSeq = true, c.sendsModSeq()
 	for chunk := range uidset.Chunks(uids, pageSize) {
@@ -263,10 +263,10 @@ func (cu contextUpdater) writeResultChange(
 	if numbers == nil || x.byUID {
 		numbers = func(uids []imap.UID) []uint32 { return cu.session.numbersOf(uids, x.byUID) }
 	}
-	placed := func(list []run) (items []wire.Placed) {
+	placed := func(list []run) (items []imapwire.Placed) {
 		for _, r := range list {
 			if len(r.uids) > 0 {
-				items = append(items, wire.Placed{Position: r.position, Results: numSet(numbers(r.uids), x.byUID)})
+				items = append(items, imapwire.Placed{Position: r.position, Results: numSet(numbers(r.uids), x.byUID)})
 			}
 		}
 		return items

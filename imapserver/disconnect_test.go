@@ -11,9 +11,9 @@ import (
 	"github.com/emersion/go-imap/v2"
 
 	"github.com/starling-mail/starling/imapserver"
-	"github.com/starling-mail/starling/imapserver/wire"
+	"github.com/starling-mail/starling/internal/format/imapwire"
+	"github.com/starling-mail/starling/internal/mailstore"
 	"github.com/starling-mail/starling/mailbox"
-	"github.com/starling-mail/starling/mailstore"
 )
 
 // A slowStore takes 10 ms to open each message.
@@ -117,7 +117,7 @@ type searching struct {
 
 func (s searching) Traits(mailbox.AccountID) mailstore.Traits { return mailstore.Traits{Searcher: s} }
 
-func (s searching) Search(ctx context.Context, _ mailbox.ID, _ imap.UIDSet, _ wire.SearchKey) (imap.UIDSet, error) {
+func (s searching) Search(ctx context.Context, _ mailbox.ID, _ imap.UIDSet, _ imapwire.SearchKey) (imap.UIDSet, error) {
 	close(s.began)
 	<-ctx.Done()
 	return nil, context.Cause(ctx)

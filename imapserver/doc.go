@@ -2,7 +2,7 @@
 // clients. A [Server] accepts connections. A client is the part of a connection that both proxy modes
 // have: socket, login, record and end. A conn interprets its commands, and a relay passes them on. An
 // account is the mail of its login, in the store or on a backend; a session is its selected mailbox.
-// Package wire has the grammar, package park manages the connections that wait for input, and package
+// Package imapwire has the grammar, package park manages the connections that wait for input, and package
 // stream has the layers of a client's byte stream.
 //
 // Read these files first:

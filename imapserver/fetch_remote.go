@@ -10,12 +10,12 @@ import (
 
 	"github.com/emersion/go-imap/v2"
 
-	"github.com/starling-mail/starling/imapserver/wire"
+	"github.com/starling-mail/starling/internal/format/imapwire"
+	"github.com/starling-mail/starling/internal/format/uidset"
+	"github.com/starling-mail/starling/internal/mailstore"
 	"github.com/starling-mail/starling/internal/proxy/contract"
+	"github.com/starling-mail/starling/internal/tracker"
 	"github.com/starling-mail/starling/mailbox"
-	"github.com/starling-mail/starling/mailbox/uidset"
-	"github.com/starling-mail/starling/mailstore"
-	"github.com/starling-mail/starling/tracker"
 )
 
 // fetchRemote answers the FETCH with data from a backend. The messages' numbers and flags come from
@@ -41,7 +41,7 @@ func (f *fetcher) fetchRemote(from contract.Messages, uids imap.UIDSet) error {
 }
 
 // askRemote requests data of messages in the selected mailbox.
-func (s *session) askRemote(ctx context.Context, from contract.Messages, uids imap.UIDSet, items *wire.FetchItems) mailstore.Relayed {
+func (s *session) askRemote(ctx context.Context, from contract.Messages, uids imap.UIDSet, items *imapwire.FetchItems) mailstore.Relayed {
 	return from.FetchAcross(ctx, s.box, uids, s.gapsAmong(uids), items)
 }
 
@@ -160,7 +160,7 @@ func (f *fetcher) writeRemoteItem(item *mailstore.RelayedItem, body *bodyCopy) e
 		if item.Name == "RFC822.SIZE" {
 			body.row.Size, _ = strconv.ParseInt(string(item.Value), 10, 64) // 0 means unknown
 		}
-	case s.Kind == wire.SectionBinarySize:
+	case s.Kind == imapwire.SectionBinarySize:
 		enc.FetchBinarySize(s, item.Size)
 	case item.Data == nil:
 		enc.FetchSectionNIL(s)
@@ -173,7 +173,7 @@ func (f *fetcher) writeRemoteItem(item *mailstore.RelayedItem, body *bodyCopy) e
 
 // immutableItems counts the requested items that must come from the store or from a backend,
 // because the tracker does not know them: all but UID, FLAGS and MODSEQ.
-func immutableItems(items *wire.FetchItems) int {
+func immutableItems(items *imapwire.FetchItems) int {
 	n := len(items.Sections) + len(items.Others)
 	for _, wanted := range []bool{items.InternalDate, items.Size, items.Envelope, items.Body, items.BodyStructure,
 		items.EmailID, items.ThreadID, items.SaveDate, items.Preview} {
@@ -200,7 +200,7 @@ func (f *fetcher) bodyCacheSize(n int) int64 {
 		return 0
 	}
 	s := &sections[0]
-	isBody := s.Kind == wire.SectionBody || s.Kind == wire.SectionRFC822
+	isBody := s.Kind == imapwire.SectionBody || s.Kind == imapwire.SectionRFC822
 	if !isBody || len(s.Part) > 0 || s.Specifier != imap.PartSpecifierNone {
 		return 0
 	}

@@ -14,21 +14,21 @@ import (
 	"github.com/emersion/go-imap/v2"
 
 	"github.com/starling-mail/starling/imapserver"
-	"github.com/starling-mail/starling/imapserver/wire"
+	"github.com/starling-mail/starling/internal/format/imapwire"
+	"github.com/starling-mail/starling/internal/mailstore"
+	"github.com/starling-mail/starling/internal/proxy/imapclient"
 	"github.com/starling-mail/starling/mailbox"
-	"github.com/starling-mail/starling/mailstore"
-	"github.com/starling-mail/starling/mailstore/upstream/conn"
 )
 
 // An imapSource is a mailstore.Relay that fetches messages from an IMAP server.
 type imapSource struct {
 	mu   sync.Mutex
-	conn *conn.Conn
+	conn *imapclient.Conn
 }
 
-func (r *imapSource) Fetch(ctx context.Context, _ mailbox.ID, uids imap.UIDSet, items *wire.FetchItems) mailstore.Relayed {
+func (r *imapSource) Fetch(ctx context.Context, _ mailbox.ID, uids imap.UIDSet, items *imapwire.FetchItems) mailstore.Relayed {
 	r.mu.Lock()
-	a := &imapAnswer{source: r, sections: map[string][]*wire.FetchSection{}}
+	a := &imapAnswer{source: r, sections: map[string][]*imapwire.FetchSection{}}
 	names := []string{"UID"}
 	for _, item := range []struct {
 		wanted bool
@@ -43,10 +43,10 @@ func (r *imapSource) Fetch(ctx context.Context, _ mailbox.ID, uids imap.UIDSet, 
 	}
 	for i := range items.Sections {
 		s := items.Sections[i]
-		if s.Kind < wire.SectionBinary {
-			s.Kind = wire.SectionBody // RFC822 and RFC822.TEXT would set \Seen
+		if s.Kind < imapwire.SectionBinary {
+			s.Kind = imapwire.SectionBody // RFC822 and RFC822.TEXT would set \Seen
 		}
-		var e wire.Encoder
+		var e imapwire.Encoder
 		e.SectionName(&s)
 		name := string(e.Buf)
 		a.sections[name] = append(a.sections[name], &items.Sections[i])
@@ -56,14 +56,14 @@ func (r *imapSource) Fetch(ctx context.Context, _ mailbox.ID, uids imap.UIDSet, 
 		}
 		names = append(names, name)
 	}
-	a.messages = r.conn.Fetch(ctx, conn.Fetch{UIDs: uids, Items: strings.Join(names, " ")})
+	a.messages = r.conn.Fetch(ctx, imapclient.Fetch{UIDs: uids, Items: strings.Join(names, " ")})
 	return a
 }
 
 type imapAnswer struct {
 	source   *imapSource
-	sections map[string][]*wire.FetchSection // by their names in the response, in the order of the request
-	messages *conn.Messages
+	sections map[string][]*imapwire.FetchSection // by their names in the response, in the order of the request
+	messages *imapclient.Messages
 }
 
 func (a *imapAnswer) Next() imap.UID {
@@ -87,7 +87,7 @@ func (a *imapAnswer) Item() *mailstore.RelayedItem {
 	}
 	switch {
 	case item.Section == nil:
-		var e wire.Encoder
+		var e imapwire.Encoder
 		switch item.Name = i.Name; i.Name {
 		case "RFC822.SIZE":
 			e.Number(uint64(i.Number))
@@ -99,7 +99,7 @@ func (a *imapAnswer) Item() *mailstore.RelayedItem {
 		item.Value = e.Buf
 	case i.Body != nil:
 		item.Data, item.Size = i.Body, i.Body.Size()
-		if item.Section.Kind == wire.SectionBinary {
+		if item.Section.Kind == imapwire.SectionBinary {
 			item.Binary = true
 		}
 	}
@@ -180,16 +180,16 @@ func TestRemoteFetchEqual(t *testing.T) {
 	addr := h.listen(imapserver.ListenerOptions{})
 
 	// The relaying server has the same store, but fetches messages from the other server.
-	dialer := conn.Dialer{Addr: addr, Security: conn.Plain, Limits: conn.DefaultLimits(), Timeouts: conn.DefaultTimeouts()}
+	dialer := imapclient.Dialer{Addr: addr, Security: imapclient.Plain, Limits: imapclient.DefaultLimits(), Timeouts: imapclient.DefaultTimeouts()}
 	upstream, err := dialer.Dial(t.Context())
 	if err != nil {
 		t.Fatal(err)
 	}
 	defer upstream.Close()
-	if err := upstream.Login(t.Context(), conn.PasswordLogin("alice", "secret")); err != nil {
+	if err := upstream.Login(t.Context(), imapclient.PasswordLogin("alice", "secret")); err != nil {
 		t.Fatal(err)
 	}
-	if err := upstream.Do(t.Context(), &conn.Select{Mailbox: "INBOX", ReadOnly: true}); err != nil {
+	if err := upstream.Do(t.Context(), &imapclient.Select{Mailbox: "INBOX", ReadOnly: true}); err != nil {
 		t.Fatal(err)
 	}
 	proxy := &host{t: t, log: h.log, store: h.store, user: h.user, options: h.options}

@@ -11,12 +11,12 @@ import (
 	"github.com/emersion/go-imap/v2"
 
 	"github.com/starling-mail/starling/imapserver"
-	"github.com/starling-mail/starling/imapserver/imaptest"
-	"github.com/starling-mail/starling/imapserver/wire"
+	"github.com/starling-mail/starling/internal/format/imapwire"
+	"github.com/starling-mail/starling/internal/format/message"
+	"github.com/starling-mail/starling/internal/mailstore"
+	"github.com/starling-mail/starling/internal/testsupport/imaptest"
 	"github.com/starling-mail/starling/internal/testsupport/testwait"
 	"github.com/starling-mail/starling/mailbox"
-	"github.com/starling-mail/starling/mailstore"
-	"github.com/starling-mail/starling/message"
 )
 
 // A scriptedSource returns the messages that a test gives it.
@@ -33,7 +33,7 @@ type scriptedMessage struct {
 	items []mailstore.RelayedItem // without Section, which the method Item sets
 }
 
-func (r *scriptedSource) Fetch(_ context.Context, _ mailbox.ID, uids imap.UIDSet, items *wire.FetchItems) mailstore.Relayed {
+func (r *scriptedSource) Fetch(_ context.Context, _ mailbox.ID, uids imap.UIDSet, items *imapwire.FetchItems) mailstore.Relayed {
 	r.asked = uids
 	r.open++
 	return &scripted{source: r, items: items, next: r.messages}
@@ -41,7 +41,7 @@ func (r *scriptedSource) Fetch(_ context.Context, _ mailbox.ID, uids imap.UIDSet
 
 type scripted struct {
 	source *scriptedSource
-	items  *wire.FetchItems
+	items  *imapwire.FetchItems
 	now    scriptedMessage
 	next   []scriptedMessage
 }
@@ -227,32 +227,32 @@ type scriptedSearcher struct {
 	uids  []string
 }
 
-func (s *scriptedSearcher) Search(_ context.Context, _ mailbox.ID, uids imap.UIDSet, key wire.SearchKey) (imap.UIDSet, error) {
+func (s *scriptedSearcher) Search(_ context.Context, _ mailbox.ID, uids imap.UIDSet, key imapwire.SearchKey) (imap.UIDSet, error) {
 	s.asked = append(s.asked, spell(key))
 	s.uids = append(s.uids, uids.String())
 	return s.finds, s.err
 }
 
 // spell returns a key as text, to compare it.
-func spell(key wire.SearchKey) string {
-	list := func(op string, keys []wire.SearchKey) string {
+func spell(key imapwire.SearchKey) string {
+	list := func(op string, keys []imapwire.SearchKey) string {
 		for _, k := range keys {
 			op += " " + spell(k)
 		}
 		return "(" + op + ")"
 	}
 	switch k := key.(type) {
-	case wire.SearchAnd:
+	case imapwire.SearchAnd:
 		return list("AND", k)
-	case wire.SearchOr:
+	case imapwire.SearchOr:
 		return list("OR", k)
-	case wire.SearchNot:
-		return list("NOT", []wire.SearchKey{k.Key})
-	case wire.SearchText:
+	case imapwire.SearchNot:
+		return list("NOT", []imapwire.SearchKey{k.Key})
+	case imapwire.SearchText:
 		return "TEXT " + k.Text
-	case wire.SearchSize:
+	case imapwire.SearchSize:
 		return "SIZE"
-	case wire.SearchDate:
+	case imapwire.SearchDate:
 		return "DATE"
 	}
 	return "?"

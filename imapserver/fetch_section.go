@@ -9,9 +9,9 @@ import (
 
 	"github.com/emersion/go-imap/v2"
 
-	"github.com/starling-mail/starling/imapserver/wire"
-	"github.com/starling-mail/starling/mailstore"
-	"github.com/starling-mail/starling/message"
+	"github.com/starling-mail/starling/internal/format/imapwire"
+	"github.com/starling-mail/starling/internal/format/message"
+	"github.com/starling-mail/starling/internal/mailstore"
 )
 
 // A sectionWriter writes the requested sections of one message. The method find prepares each, and
@@ -31,7 +31,7 @@ const maxHeld = 4 << 20
 
 // A piece is the answer for one section.
 type piece struct {
-	section *wire.FetchSection
+	section *imapwire.FetchSection
 	absent  bool // answered with NIL
 	data    io.Reader
 	size    int64              // octets in data
@@ -41,8 +41,8 @@ type piece struct {
 }
 
 // find prepares the answer for one section (RFC 9051 §6.4.5).
-func (w *sectionWriter) find(s *wire.FetchSection, m *message.Message) (piece, error) {
-	if (s.Kind == wire.SectionBinary || s.Kind == wire.SectionBinarySize) && len(s.Part) > 0 {
+func (w *sectionWriter) find(s *imapwire.FetchSection, m *message.Message) (piece, error) {
+	if (s.Kind == imapwire.SectionBinary || s.Kind == imapwire.SectionBinarySize) && len(s.Part) > 0 {
 		return w.decoded(s, m)
 	}
 	p := piece{section: s}
@@ -60,7 +60,7 @@ func (w *sectionWriter) find(s *wire.FetchSection, m *message.Message) (piece, e
 		p.absent = true
 		return p, nil
 	}
-	p.binary = m.HasNUL && s.Kind == wire.SectionBinary
+	p.binary = m.HasNUL && s.Kind == imapwire.SectionBinary
 	p.noNUL = m.HasNUL && !p.binary
 	if s.HeaderFields != nil || s.HeaderFieldsNot != nil {
 		// Only the first maxHeader bytes of the header are read: no real header is longer.
@@ -88,21 +88,21 @@ func (w *sectionWriter) find(s *wire.FetchSection, m *message.Message) (piece, e
 
 // decoded prepares the answer for a binary section: a part without its transfer encoding (RFC
 // 3516). The whole part is decoded first, because the size must be known before the first byte is sent.
-func (w *sectionWriter) decoded(s *wire.FetchSection, m *message.Message) (piece, error) {
+func (w *sectionWriter) decoded(s *imapwire.FetchSection, m *message.Message) (piece, error) {
 	p := piece{section: s}
 	part := m.Find(s.Part)
 	if part == nil {
 		p.absent = true
 		return p, nil
 	}
-	index, err := w.index(part, s.Partial != nil || s.Kind == wire.SectionBinarySize)
+	index, err := w.index(part, s.Partial != nil || s.Kind == imapwire.SectionBinarySize)
 	if errors.Is(err, message.ErrUnknownEncoding) {
 		return p, err
 	}
 	if err != nil {
 		return p, unreadable(err)
 	}
-	if s.Kind == wire.SectionBinarySize {
+	if s.Kind == imapwire.SectionBinarySize {
 		p.size = index.Size
 		return p, nil
 	}
@@ -162,7 +162,7 @@ func (w *sectionWriter) write() error {
 	for i := range w.pieces {
 		p := &w.pieces[i]
 		switch {
-		case p.section.Kind == wire.SectionBinarySize:
+		case p.section.Kind == imapwire.SectionBinarySize:
 			w.enc.FetchBinarySize(p.section, p.size) // 0 if the section is absent
 		case p.absent:
 			w.enc.FetchSectionNIL(p.section)

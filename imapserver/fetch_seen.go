@@ -9,13 +9,13 @@ import (
 	"github.com/emersion/go-imap/v2"
 	"github.com/rs/zerolog"
 
-	"github.com/starling-mail/starling/imapserver/wire"
 	"github.com/starling-mail/starling/internal/base/pause"
+	"github.com/starling-mail/starling/internal/format/imapwire"
+	"github.com/starling-mail/starling/internal/format/uidset"
+	"github.com/starling-mail/starling/internal/mailstore"
 	"github.com/starling-mail/starling/internal/proxy/contract"
+	"github.com/starling-mail/starling/internal/tracker"
 	"github.com/starling-mail/starling/mailbox"
-	"github.com/starling-mail/starling/mailbox/uidset"
-	"github.com/starling-mail/starling/mailstore"
-	"github.com/starling-mail/starling/tracker"
 )
 
 // A FETCH without PEEK sets \Seen before it sends a message, because the response has the new flags
@@ -72,7 +72,7 @@ func cutSet(uids imap.UIDSet, count uint32) (first, rest imap.UIDSet) {
 
 // marksSeen reports whether the FETCH must set \Seen, because it reads a section without PEEK.
 func (f *fetcher) marksSeen() bool {
-	reads := slices.ContainsFunc(f.items.Sections, func(s wire.FetchSection) bool { return !s.Peek })
+	reads := slices.ContainsFunc(f.items.Sections, func(s imapwire.FetchSection) bool { return !s.Peek })
 	return reads && !f.session.readOnly && f.rights().Has(mailbox.RightSeen)
 }
 

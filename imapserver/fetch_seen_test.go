@@ -8,10 +8,10 @@ import (
 	"time"
 
 	"github.com/starling-mail/starling/imapserver"
+	"github.com/starling-mail/starling/internal/mailstore"
+	"github.com/starling-mail/starling/internal/mailstore/memory"
 	"github.com/starling-mail/starling/internal/testsupport/testwait"
 	"github.com/starling-mail/starling/mailbox"
-	"github.com/starling-mail/starling/mailstore"
-	"github.com/starling-mail/starling/mailstore/memory"
 )
 
 // TestBrokenDownload: a FETCH without PEEK leaves the messages unread that it has not sent. While it

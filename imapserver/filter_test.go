@@ -6,8 +6,8 @@ import (
 	"testing"
 
 	"github.com/starling-mail/starling/imapserver"
+	"github.com/starling-mail/starling/internal/mailstore"
 	"github.com/starling-mail/starling/mailbox"
-	"github.com/starling-mail/starling/mailstore"
 )
 
 // deliveries notes whether the last appended message was a delivery.

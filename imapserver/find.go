@@ -10,10 +10,10 @@ import (
 
 	"github.com/emersion/go-imap/v2"
 
-	"github.com/starling-mail/starling/imapserver/wire"
+	"github.com/starling-mail/starling/internal/format/imapwire"
+	"github.com/starling-mail/starling/internal/format/uidset"
+	"github.com/starling-mail/starling/internal/mailstore"
 	"github.com/starling-mail/starling/mailbox"
-	"github.com/starling-mail/starling/mailbox/uidset"
-	"github.com/starling-mail/starling/mailstore"
 )
 
 // A Finder finds messages by the keys of the command SEARCH, without an IMAP client. The accounts
@@ -29,9 +29,9 @@ type Finder struct {
 // A Query has the keys of one search. Several goroutines may use it.
 type Query struct {
 	finder  Finder
-	keys    wire.SearchAnd
-	indexed wire.SearchKey // the keys for the index; nil: the index would exclude nothing
-	began   time.Time      // OLDER and YOUNGER count from this time
+	keys    imapwire.SearchAnd
+	indexed imapwire.SearchKey // the keys for the index; nil: the index would exclude nothing
+	began   time.Time          // OLDER and YOUNGER count from this time
 }
 
 // Parse reads search keys as a client sends them after "SEARCH ", in UTF-8 and on one line. Keys
@@ -48,10 +48,10 @@ func (f Finder) Parse(keys string) (*Query, error) {
 		return refuse("they must be on one line")
 	}
 	errLiteral := errors.New("a text in braces is a literal of IMAP: use quotes instead")
-	d := wire.Decoder{Limits: wire.DefaultLimits(), UTF8: true, Continue: func() error { return errLiteral }}
+	d := imapwire.Decoder{Limits: imapwire.DefaultLimits(), UTF8: true, Continue: func() error { return errLiteral }}
 	d.Reset(bufio.NewReader(strings.NewReader("a SEARCH " + strings.TrimSpace(keys) + "\r\n")))
 	_, err := d.Command()
-	var args wire.Search
+	var args imapwire.Search
 	if err == nil {
 		args, err = d.Search()
 	}
@@ -72,7 +72,7 @@ func (f Finder) Parse(keys string) (*Query, error) {
 }
 
 // query returns a Query with these keys.
-func (f Finder) query(keys wire.SearchAnd) (*Query, error) {
+func (f Finder) query(keys imapwire.SearchAnd) (*Query, error) {
 	q := &Query{finder: f, keys: keys, indexed: indexQuery(keys), began: time.Now()}
 	_, err := q.newSearch(context.Background(), &mailstore.Info{})
 	return q, err

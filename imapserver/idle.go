@@ -6,12 +6,12 @@ import (
 
 	"github.com/emersion/go-imap/v2"
 
-	"github.com/starling-mail/starling/imapserver/wire"
-	"github.com/starling-mail/starling/internal/diagnosis/stage"
+	"github.com/starling-mail/starling/internal/format/imapwire"
+	"github.com/starling-mail/starling/internal/telemetry/clientstage"
 )
 
 // IDLE subscribes to nothing. SELECT does: it opens a tracker.View, and the first View of a mailbox on this node
-// makes its tracker listen to the event bus (tracker/tracker.go). The tracker applies each Change once for all
+// makes its tracker listen to the event bus (internal/tracker/tracker.go). The tracker applies each Change once for all
 // sessions, and wakes them. IDLE only lets such a wake-up reach the client, by session.listen.
 
 // beginIdle is IDLE (RFC 9051 §6.3.13). Until DONE the connection runs no command: it is parked,
@@ -37,7 +37,7 @@ func (c *conn) endIdle() error {
 	if err != nil {
 		return desync(err)
 	}
-	c.recordSilence(stage.OK)
+	c.recordSilence(clientstage.OK)
 	tag := c.idle
 	c.idle, c.pause = "", 0 // most clients end IDLE to send another command
 	if c.session != nil {
@@ -54,7 +54,7 @@ func (c *conn) endIdle() error {
 	}
 	c.reply = nil
 	if !done {
-		return c.answer(wire.Command{Tag: tag, Name: "IDLE"}, bad("expected DONE"))
+		return c.answer(imapwire.Command{Tag: tag, Name: "IDLE"}, bad("expected DONE"))
 	}
-	return c.answer(wire.Command{Tag: tag, Name: "IDLE"}, nil)
+	return c.answer(imapwire.Command{Tag: tag, Name: "IDLE"}, nil)
 }

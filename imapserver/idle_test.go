@@ -10,8 +10,8 @@ import (
 	"github.com/emersion/go-imap/v2"
 
 	"github.com/starling-mail/starling/imapserver"
+	"github.com/starling-mail/starling/internal/mailstore"
 	"github.com/starling-mail/starling/mailbox"
-	"github.com/starling-mail/starling/mailstore"
 )
 
 // A hookedListener calls the function in its field after each write to a client.

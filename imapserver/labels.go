@@ -4,9 +4,9 @@ import (
 	"slices"
 	"strings"
 
-	"github.com/starling-mail/starling/imapserver/wire"
-	"github.com/starling-mail/starling/mailbox/uidset"
-	"github.com/starling-mail/starling/tracker"
+	"github.com/starling-mail/starling/internal/format/imapwire"
+	"github.com/starling-mail/starling/internal/format/uidset"
+	"github.com/starling-mail/starling/internal/tracker"
 )
 
 // Gmail reports changed labels as it reports changed flags. Starling does not keep labels: a change
@@ -17,7 +17,7 @@ import (
 const labelsItem = "X-GM-LABELS"
 
 // noteLabels records that the client knows labels, if they are among the items of its FETCH.
-func (c *conn) noteLabels(items *wire.FetchItems) {
+func (c *conn) noteLabels(items *imapwire.FetchItems) {
 	if slices.Contains(items.Others, labelsItem) {
 		c.enabled |= gmailLabels
 	}
@@ -45,7 +45,7 @@ func (c *conn) tellLabels(changed []tracker.FlagRow) error {
 	if err := c.flush(); err != nil { // the other changes need not wait for the backend
 		return err
 	}
-	items := wire.FetchItems{UID: true, Others: []string{labelsItem}}
+	items := imapwire.FetchItems{UID: true, Others: []string{labelsItem}}
 	for chunk := range uidset.Chunks(slices.Clone(s.untoldLabels), pageSize) {
 		err := c.newFetcher(&items).fetch(chunk)
 		if isFatal(err) {

@@ -5,8 +5,8 @@ import (
 	"errors"
 	"time"
 
-	"github.com/starling-mail/starling/imapserver/wire"
-	"github.com/starling-mail/starling/internal/base/rawio"
+	"github.com/starling-mail/starling/internal/format/imapwire"
+	"github.com/starling-mail/starling/internal/network/rawio"
 )
 
 // A lookahead reads the input that has arrived, between two commands, without consuming it.
@@ -16,14 +16,14 @@ type lookahead struct {
 	offset int // in the connection's read buffer
 
 	in  *bufio.Reader // nil before the first use
-	dec wire.Decoder
+	dec imapwire.Decoder
 }
 
 var errNotArrived = errors.New("the input has not arrived")
 
 // begin returns a decoder for at most limit bytes of the input. It fails at a command that is incomplete, or whose
 // client waits for a continuation request.
-func (l *lookahead) begin(c *conn, limit int) *wire.Decoder {
+func (l *lookahead) begin(c *conn, limit int) *imapwire.Decoder {
 	if l.in == nil {
 		l.in = bufio.NewReader(l)
 	}

@@ -8,17 +8,17 @@ import (
 
 	"github.com/emersion/go-imap/v2"
 
-	"github.com/starling-mail/starling/imapserver/wire"
+	"github.com/starling-mail/starling/internal/format/imapwire"
+	"github.com/starling-mail/starling/internal/mailstore"
 	"github.com/starling-mail/starling/mailbox"
-	"github.com/starling-mail/starling/mailstore"
 )
 
 // metadataCommands runs the commands of RFC 5464.
 type metadataCommands struct {
 	client  caller
 	current *commandState
-	dec     *wire.Decoder
-	enc     *wire.Encoder
+	dec     *imapwire.Decoder
+	enc     *imapwire.Encoder
 	needed  mailbox.Rights // on another user's mailbox in the arguments
 	user    *connUser
 	access  access
@@ -56,7 +56,7 @@ func (cmd metadataCommands) getMetadata() error {
 		return err
 	}
 	entries := entriesOf(all, &info, cmd.contact)
-	var found []wire.Entry
+	var found []imapwire.Entry
 	longest := 0
 	answered := make(map[string]bool) // entries may match several requested names
 	for _, name := range args.Entries {
@@ -73,7 +73,7 @@ func (cmd metadataCommands) getMetadata() error {
 		}
 		if args.Depth == 0 && !answered[name] {
 			answered[name] = true
-			found = append(found, wire.Entry{Name: name})
+			found = append(found, imapwire.Entry{Name: name})
 		}
 	}
 	if len(found) > 0 {
@@ -125,10 +125,10 @@ func (ac access) annotations(account mailbox.AccountID) ([]mailbox.Annotation, e
 
 // entriesOf returns the entries of one mailbox, sorted by name. If info is zero, these are the
 // entries of the server: the user's own ones, and the contact of the administrators.
-func entriesOf(all []mailbox.Annotation, info *mailstore.Info, contact string) (entries []wire.Entry) {
+func entriesOf(all []mailbox.Annotation, info *mailstore.Info, contact string) (entries []imapwire.Entry) {
 	for _, a := range all {
 		if a.Mailbox == info.ID {
-			entries = append(entries, wire.Entry{Name: a.Name, Value: a.Value})
+			entries = append(entries, imapwire.Entry{Name: a.Name, Value: a.Value})
 		}
 	}
 	if len(info.SpecialUse) > 0 { // RFC 6154 §4
@@ -136,12 +136,12 @@ func entriesOf(all []mailbox.Annotation, info *mailstore.Info, contact string) (
 		for i, u := range info.SpecialUse {
 			uses[i] = string(u)
 		}
-		entries = append(entries, wire.Entry{Name: mailbox.UseAnnotation, Value: []byte(strings.Join(uses, " "))})
+		entries = append(entries, imapwire.Entry{Name: mailbox.UseAnnotation, Value: []byte(strings.Join(uses, " "))})
 	}
 	if info.ID.IsZero() && contact != "" {
-		entries = append(entries, wire.Entry{Name: "/shared/admin", Value: []byte(contact)})
+		entries = append(entries, imapwire.Entry{Name: "/shared/admin", Value: []byte(contact)})
 	}
-	slices.SortFunc(entries, func(a, b wire.Entry) int { return strings.Compare(a.Name, b.Name) })
+	slices.SortFunc(entries, func(a, b imapwire.Entry) int { return strings.Compare(a.Name, b.Name) })
 	return entries
 }
 
@@ -154,7 +154,7 @@ type metadataLister struct {
 
 // list writes the METADATA response that follows the LIST response of a mailbox, unless the user may
 // not use its annotations.
-func (l *metadataLister) list(enc *wire.Encoder, ac access, info *mailstore.Info) error {
+func (l *metadataLister) list(enc *imapwire.Encoder, ac access, info *mailstore.Info) error {
 	if !annotates(ac.rightsOn(info)) {
 		return nil
 	}
@@ -168,9 +168,9 @@ func (l *metadataLister) list(enc *wire.Encoder, ac access, info *mailstore.Info
 		l.accounts[info.Account] = all
 	}
 	entries := entriesOf(all, info, "")
-	wanted := make([]wire.Entry, len(l.names))
+	wanted := make([]imapwire.Entry, len(l.names))
 	for i, name := range l.names {
-		wanted[i] = wire.Entry{Name: name}
+		wanted[i] = imapwire.Entry{Name: name}
 		for _, e := range entries {
 			if e.Name == name {
 				wanted[i] = e
@@ -184,7 +184,7 @@ func (l *metadataLister) list(enc *wire.Encoder, ac access, info *mailstore.Info
 // setMetadata is SETMETADATA (RFC 5464 §4.3).
 func (cmd metadataCommands) setMetadata() error {
 	args, err := cmd.dec.SetMetadata()
-	if big, ok := errors.AsType[*wire.TooBigError](err); ok && big.What == "literal" {
+	if big, ok := errors.AsType[*imapwire.TooBigError](err); ok && big.What == "literal" {
 		return no(imap.ResponseCode("METADATA MAXSIZE "+strconv.FormatInt(big.Limit, 10)), "the value is too long")
 	}
 	if err != nil {
@@ -195,7 +195,7 @@ func (cmd metadataCommands) setMetadata() error {
 		return err
 	}
 	if args.Mailbox != "" {
-		if i := slices.IndexFunc(args.Entries, func(e wire.Entry) bool { return e.Name == mailbox.UseAnnotation }); i >= 0 {
+		if i := slices.IndexFunc(args.Entries, func(e imapwire.Entry) bool { return e.Name == mailbox.UseAnnotation }); i >= 0 {
 			if cmd.access.foreign(&info) {
 				return no(imap.ResponseCodeNoPerm, "only the owner of a mailbox can change its special uses")
 			}

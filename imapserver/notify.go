@@ -3,8 +3,8 @@ package imapserver
 import (
 	"github.com/emersion/go-imap/v2"
 
-	"github.com/starling-mail/starling/imapserver/wire"
-	"github.com/starling-mail/starling/mailstore"
+	"github.com/starling-mail/starling/internal/format/imapwire"
+	"github.com/starling-mail/starling/internal/mailstore"
 )
 
 // A notifier has the notifications that a client has requested by NOTIFY (RFC 5465).
@@ -12,7 +12,7 @@ type notifier struct {
 	// Requested events of the selected mailbox. Fetch has the items to send for each new message,
 	// or is nil.
 	messages, flags bool
-	fetch           *wire.FetchItems
+	fetch           *imapwire.FetchItems
 	// delayed means that expunges are reported only in IDLE, and at the end of commands without
 	// sequence numbers (SELECTED-DELAYED, §6.1.2).
 	delayed bool
@@ -25,8 +25,8 @@ type notifier struct {
 }
 
 // notifyEvents returns the supported events.
-func (c *conn) notifyEvents() wire.NotifyEvents {
-	events := wire.MessageNew | wire.MessageExpunge | wire.FlagChange | wire.MailboxName | wire.SubscriptionChange
+func (c *conn) notifyEvents() imapwire.NotifyEvents {
+	events := imapwire.MessageNew | imapwire.MessageExpunge | imapwire.FlagChange | imapwire.MailboxName | imapwire.SubscriptionChange
 	if !c.lacks(mailstore.Metadata) {
 		events |= metadataEvents
 	}
@@ -43,7 +43,7 @@ func (c *conn) notify() error {
 		return err
 	}
 	n := &notifier{catchUp: len(args.Groups) > 0 && c.session != nil}
-	var others []wire.EventGroup
+	var others []imapwire.EventGroup
 	for i := range args.Groups {
 		g := &args.Groups[i]
 		switch {
@@ -73,10 +73,10 @@ func (c *conn) notify() error {
 }
 
 // watchSelected sets the events of the selected mailbox.
-func (c *conn) watchSelected(n *notifier, g *wire.EventGroup) error {
-	n.messages = g.Events&wire.MessageNew != 0
-	n.flags = g.Events&wire.FlagChange != 0
-	n.delayed = g.Filter == wire.NotifySelectedDelayed
+func (c *conn) watchSelected(n *notifier, g *imapwire.EventGroup) error {
+	n.messages = g.Events&imapwire.MessageNew != 0
+	n.flags = g.Events&imapwire.FlagChange != 0
+	n.delayed = g.Filter == imapwire.NotifySelectedDelayed
 	n.fetch = g.Fetch
 	if n.fetch == nil {
 		return nil
@@ -85,7 +85,7 @@ func (c *conn) watchSelected(n *notifier, g *wire.EventGroup) error {
 }
 
 // allowNews checks the FETCH items that a client requests for each new message.
-func (c *conn) allowNews(items *wire.FetchItems) error {
+func (c *conn) allowNews(items *imapwire.FetchItems) error {
 	if err := c.requireForFetch(items); err != nil {
 		return err
 	}

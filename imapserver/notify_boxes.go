@@ -7,9 +7,9 @@ import (
 
 	"github.com/emersion/go-imap/v2"
 
-	"github.com/starling-mail/starling/imapserver/wire"
+	"github.com/starling-mail/starling/internal/format/imapwire"
+	"github.com/starling-mail/starling/internal/mailstore"
 	"github.com/starling-mail/starling/mailbox"
-	"github.com/starling-mail/starling/mailstore"
 )
 
 // A followed is one mailbox, or a subscribed name without a mailbox, in a follower.
@@ -17,7 +17,7 @@ type followed struct {
 	id   mailbox.ID // zero: only a subscribed name
 	name string
 	statusItems
-	events     wire.NotifyEvents // requested for this name
+	events     imapwire.NotifyEvents // requested for this name
 	subscribed bool
 	// privateSeen means that the user is a guest with a private \Seen.
 	privateSeen bool
@@ -52,8 +52,8 @@ func (k *followed) update(next statusItems) {
 		return
 	}
 	messagesChanged := next.uidValidity != k.uidValidity || next.messages != k.messages || next.uidNext != k.uidNext
-	wantsMessages := k.events&wire.MessageNew != 0
-	wantsFlags := k.events&wire.FlagChange != 0
+	wantsMessages := k.events&imapwire.MessageNew != 0
+	wantsFlags := k.events&imapwire.FlagChange != 0
 	switch {
 	case wantsMessages && messagesChanged:
 		k.due = statusDue
@@ -66,7 +66,7 @@ func (k *followed) update(next statusItems) {
 }
 
 // writeStatus appends the STATUS response with the items.
-func (k *followed) writeStatus(enc *wire.Encoder, withModSeq bool) {
+func (k *followed) writeStatus(enc *imapwire.Encoder, withModSeq bool) {
 	items := imap.StatusOptions{
 		NumMessages:   true,
 		UIDNext:       true,
@@ -122,7 +122,7 @@ func (f *follower) compare(old, now []followed, presentNames []listed) []imap.Li
 			// A renamed mailbox stays in unmatched, so its old name is reported as deleted.
 			changes.createdOrDeleted(k.name)
 			replacesAnother := changes.old[k.name] != nil
-			if k.events&wire.MessageNew != 0 && (k.messages > 0 || replacesAnother) {
+			if k.events&imapwire.MessageNew != 0 && (k.messages > 0 || replacesAnother) {
 				k.due = statusDue
 			}
 		default:
@@ -133,7 +133,7 @@ func (f *follower) compare(old, now []followed, presentNames []listed) []imap.Li
 			k.inherit(was)
 		}
 		if k.subscribed && !changes.wasSubscribed(k.name) {
-			changes.add(wire.SubscriptionChange, k.name)
+			changes.add(imapwire.SubscriptionChange, k.name)
 		}
 	}
 	for _, gone := range unmatched {
@@ -141,7 +141,7 @@ func (f *follower) compare(old, now []followed, presentNames []listed) []imap.Li
 	}
 	for i := range old {
 		if old[i].subscribed && !changes.isSubscribed(old[i].name) {
-			changes.add(wire.SubscriptionChange, old[i].name)
+			changes.add(imapwire.SubscriptionChange, old[i].name)
 		}
 	}
 	return changes.responses()
@@ -182,12 +182,12 @@ func (n *nameChanges) isSubscribed(name string) bool {
 }
 
 // wanted reports whether the client has requested an event for a name.
-func (n *nameChanges) wanted(event wire.NotifyEvents, name string) bool {
+func (n *nameChanges) wanted(event imapwire.NotifyEvents, name string) bool {
 	subscribed := n.wasSubscribed(name) || n.isSubscribed(name)
 	return n.follower.requested(name, subscribed)&event != 0
 }
 
-func (n *nameChanges) add(event wire.NotifyEvents, name string) {
+func (n *nameChanges) add(event imapwire.NotifyEvents, name string) {
 	_, already := n.affected[name]
 	if !already && name != "" && n.wanted(event, name) {
 		n.affected[name] = ""
@@ -196,8 +196,8 @@ func (n *nameChanges) add(event wire.NotifyEvents, name string) {
 
 // createdOrDeleted adds a name, and its parent, which may have gained or lost its only child.
 func (n *nameChanges) createdOrDeleted(name string) {
-	n.add(wire.MailboxName, name)
-	n.add(wire.MailboxName, parent(name))
+	n.add(imapwire.MailboxName, name)
+	n.add(imapwire.MailboxName, parent(name))
 }
 
 // rename adds the new name, with the old one for OLDNAME. It adds neither parent: RFC 5465 §5.4
@@ -206,7 +206,7 @@ func (n *nameChanges) rename(from, to string) {
 	if renamedWithParent(n.renamed, from, to) {
 		return
 	}
-	if n.wanted(wire.MailboxName, to) || n.wanted(wire.MailboxName, from) {
+	if n.wanted(imapwire.MailboxName, to) || n.wanted(imapwire.MailboxName, from) {
 		n.affected[to] = from
 		n.renamed[from] = to
 	}

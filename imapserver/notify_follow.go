@@ -9,10 +9,10 @@ import (
 	"github.com/emersion/go-imap/v2"
 
 	"github.com/starling-mail/starling/eventbus"
-	"github.com/starling-mail/starling/imapserver/wire"
+	"github.com/starling-mail/starling/internal/format/imapwire"
+	"github.com/starling-mail/starling/internal/mailstore"
+	"github.com/starling-mail/starling/internal/mailstore/sharing"
 	"github.com/starling-mail/starling/mailbox"
-	"github.com/starling-mail/starling/mailstore"
-	"github.com/starling-mail/starling/sharing"
 )
 
 // A follower follows the mailboxes that a user can see, for one client that has requested events of
@@ -21,9 +21,9 @@ import (
 // of mailboxes is then read again and compared.
 type follower struct {
 	account      mailbox.AccountID
-	groups       []wire.EventGroup
-	wanted       wire.NotifyEvents // the events of all groups together
-	wake         func()            // wakes the connection
+	groups       []imapwire.EventGroup
+	wanted       imapwire.NotifyEvents // the events of all groups together
+	wake         func()                // wakes the connection
 	listener     eventbus.Listener
 	registration *eventbus.Registration
 	owners       []sharing.Owner // the other users to whose accounts f listens
@@ -50,7 +50,7 @@ type follower struct {
 }
 
 // newFollower returns a follower without mailboxes.
-func newFollower(account mailbox.AccountID, groups []wire.EventGroup, wake func()) *follower {
+func newFollower(account mailbox.AccountID, groups []imapwire.EventGroup, wake func()) *follower {
 	f := &follower{account: account, groups: groups, wake: wake, reading: true}
 	for i := range groups {
 		f.wanted |= groups[i].Events
@@ -77,22 +77,24 @@ func (f *follower) stop() {
 }
 
 // names reports whether the client has requested events of mailbox names.
-func (f *follower) names() bool { return f.wanted&(wire.MailboxName|wire.SubscriptionChange) != 0 }
+func (f *follower) names() bool {
+	return f.wanted&(imapwire.MailboxName|imapwire.SubscriptionChange) != 0
+}
 
 // requested returns the events that the client has requested for a name. If several groups choose
 // the name, their events add up (RFC 5465 §6).
-func (f *follower) requested(name string, subscribed bool) (events wire.NotifyEvents) {
+func (f *follower) requested(name string, subscribed bool) (events imapwire.NotifyEvents) {
 	for i := range f.groups {
 		g := &f.groups[i]
 		chosen := false
 		switch g.Filter {
-		case wire.NotifyPersonal, wire.NotifyInboxes: // mail can be delivered to any mailbox
+		case imapwire.NotifyPersonal, imapwire.NotifyInboxes: // mail can be delivered to any mailbox
 			chosen = f.personal(name)
-		case wire.NotifySubscribed:
+		case imapwire.NotifySubscribed:
 			chosen = subscribed
-		case wire.NotifySubtree:
+		case imapwire.NotifySubtree:
 			chosen = g.Names(name) || slices.ContainsFunc(mailbox.Parents(name), g.Names)
-		case wire.NotifyMailboxes:
+		case imapwire.NotifyMailboxes:
 			chosen = g.Names(name)
 		}
 		if chosen {
@@ -216,7 +218,7 @@ func (f *follower) begin() bool {
 // for all mailboxes of whose messages it has requested events.
 func (f *follower) start(list []followed, entries []metadataEntry, status bool) {
 	for i := range list {
-		if k := &list[i]; status && k.events&wire.MessageNew != 0 && !k.id.IsZero() {
+		if k := &list[i]; status && k.events&imapwire.MessageNew != 0 && !k.id.IsZero() {
 			k.due = statusDue
 		}
 	}
@@ -281,5 +283,5 @@ func (f *follower) personal(name string) bool {
 
 // refused reports whether a backend has refused the STATUS of a mailbox in a listing for f.
 func (f *follower) refused(info *mailstore.Info) bool {
-	return f.poll != nil && f.wanted&wire.MessageNew != 0 && !info.ID.IsZero() && info.UIDValidity == 0
+	return f.poll != nil && f.wanted&imapwire.MessageNew != 0 && !info.ID.IsZero() && info.UIDValidity == 0
 }

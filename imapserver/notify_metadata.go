@@ -3,11 +3,11 @@ package imapserver
 import (
 	"slices"
 
-	"github.com/starling-mail/starling/imapserver/wire"
+	"github.com/starling-mail/starling/internal/format/imapwire"
 	"github.com/starling-mail/starling/mailbox"
 )
 
-const metadataEvents = wire.MailboxMetadataChange | wire.ServerMetadataChange
+const metadataEvents = imapwire.MailboxMetadataChange | imapwire.ServerMetadataChange
 
 // A metadataEntry is the name of a METADATA entry that the client may know. Values are not stored:
 // the client is told only which entries have changed (RFC 5465 §5.6, §5.7).
@@ -110,9 +110,9 @@ func (rp reporter) writeEntries(f *follower) {
 				e.due, changed = false, append(changed, e.name)
 			}
 		}
-		if box.IsZero() && f.wanted&wire.ServerMetadataChange != 0 {
+		if box.IsZero() && f.wanted&imapwire.ServerMetadataChange != 0 {
 			rp.enc.MetadataChanged("", changed)
-		} else if k := f.find(box); !box.IsZero() && k != nil && k.events&wire.MailboxMetadataChange != 0 {
+		} else if k := f.find(box); !box.IsZero() && k != nil && k.events&imapwire.MailboxMetadataChange != 0 {
 			rp.enc.MetadataChanged(k.name, changed)
 		}
 	}

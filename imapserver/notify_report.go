@@ -9,16 +9,16 @@ import (
 	"github.com/emersion/go-imap/v2"
 
 	"github.com/starling-mail/starling/eventbus"
-	"github.com/starling-mail/starling/imapserver/park"
-	"github.com/starling-mail/starling/imapserver/wire"
+	"github.com/starling-mail/starling/internal/format/imapwire"
+	"github.com/starling-mail/starling/internal/mailstore"
+	"github.com/starling-mail/starling/internal/network/park"
 	"github.com/starling-mail/starling/mailbox"
-	"github.com/starling-mail/starling/mailstore"
 )
 
 // A reporter reads the mailboxes of a follower from the store, and writes their changes to the client.
 type reporter struct {
 	client  reporterClient
-	enc     *wire.Encoder
+	enc     *imapwire.Encoder
 	enabled extension
 	spot    *park.Spot
 	user    *connUser
@@ -62,7 +62,7 @@ func (c *conn) reporter() reporter {
 
 // follow starts to follow all mailboxes that the groups choose. If status is set, it writes their
 // STATUS, except for the selected mailbox.
-func (rp reporter) follow(groups []wire.EventGroup, status bool) (*follower, error) {
+func (rp reporter) follow(groups []imapwire.EventGroup, status bool) (*follower, error) {
 	limit := rp.settings.Load().NotifyLimit
 	named := 0
 	for i := range groups {
@@ -78,7 +78,7 @@ func (rp reporter) follow(groups []wire.EventGroup, status bool) (*follower, err
 	f := newFollower(rp.user.Account, groups, rp.spot.Wake)
 	rp.pollUpstream(f)
 	rp.listen(f)
-	names, err := rp.client.names(f.wanted&wire.MessageNew != 0)
+	names, err := rp.client.names(f.wanted&imapwire.MessageNew != 0)
 	var entries []metadataEntry
 	if err == nil && f.wanted&metadataEvents != 0 {
 		entries, err = rp.entries(names)
@@ -153,7 +153,7 @@ func (rp reporter) writeUnreadable(f *follower, names []listed) {
 	for i := range names {
 		n := &names[i]
 		if (!rp.access.readable(&n.Info) || f.refused(&n.Info)) && f.requested(n.Name, n.Subscribed) != 0 {
-			rp.enc.List(&imap.ListData{Mailbox: n.Name, Delim: '/', Attrs: []imap.MailboxAttr{wire.NoAccess}})
+			rp.enc.List(&imap.ListData{Mailbox: n.Name, Delim: '/', Attrs: []imap.MailboxAttr{imapwire.NoAccess}})
 		}
 	}
 }
@@ -166,7 +166,7 @@ func (rp reporter) writeFollowed(f *follower) error {
 	rp.readReported(f)
 	for f.begin() {
 		rp.listen(f)
-		names, err := rp.client.names(f.wanted&wire.MessageNew != 0)
+		names, err := rp.client.names(f.wanted&imapwire.MessageNew != 0)
 		if err == nil {
 			err = rp.compareEntries(f, names)
 		}
@@ -203,7 +203,7 @@ func (rp reporter) writeDueStatus(f *follower, answersNotify bool) error {
 			// Clients with CONDSTORE get the mod-sequence (§5.1). With FlagChange the first response
 			// has it in any case (§3.1).
 			withModSeq := rp.enabled&condStore != 0 ||
-				answersNotify && k.events&wire.FlagChange != 0 && !rp.account.lacksAny(mailstore.ModSeqs)
+				answersNotify && k.events&imapwire.FlagChange != 0 && !rp.account.lacksAny(mailstore.ModSeqs)
 			if k.due == statusDue || withModSeq && !k.noModSeqs {
 				k.writeStatus(rp.enc, withModSeq)
 			}

@@ -5,9 +5,9 @@ import (
 	"slices"
 	"time"
 
-	"github.com/starling-mail/starling/imapserver/wire"
+	"github.com/starling-mail/starling/internal/format/imapwire"
+	"github.com/starling-mail/starling/internal/mailstore"
 	"github.com/starling-mail/starling/internal/proxy/contract"
-	"github.com/starling-mail/starling/mailstore"
 )
 
 // The Changes of a backend on the bus are incomplete, and may be those of another credential. So a
@@ -28,7 +28,7 @@ func (rp reporter) pollUpstream(f *follower) {
 // watchUpstream lets the store report the mailboxes that f follows, if they are on a backend.
 func (rp reporter) watchUpstream(f *follower) error {
 	watcher := contract.WatcherOf(rp.account.passer)
-	if watcher == nil || f.wanted&(wire.MessageNew|wire.MailboxName) == 0 {
+	if watcher == nil || f.wanted&(imapwire.MessageNew|imapwire.MailboxName) == 0 {
 		return nil
 	}
 	f.mu.Lock()
@@ -37,7 +37,7 @@ func (rp reporter) watchUpstream(f *follower) error {
 	var interest mailstore.Interest
 	for _, g := range f.groups {
 		interest.Names = append(interest.Names, g.Mailboxes...)
-		interest.All = interest.All || g.Filter != wire.NotifyMailboxes
+		interest.All = interest.All || g.Filter != imapwire.NotifyMailboxes
 	}
 	stop, err := watcher.WatchAccount(rp.client.ctx(), f.account, interest, f.noteReport)
 	f.stopWatching = stop

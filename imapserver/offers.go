@@ -5,8 +5,8 @@ import (
 
 	"github.com/emersion/go-imap/v2"
 
+	"github.com/starling-mail/starling/internal/mailstore"
 	"github.com/starling-mail/starling/internal/proxy/contract"
-	"github.com/starling-mail/starling/mailstore"
 )
 
 var _ contract.Client = (*conn)(nil)

@@ -6,7 +6,7 @@ import (
 
 	"github.com/emersion/go-imap/v2"
 
-	"github.com/starling-mail/starling/mailstore"
+	"github.com/starling-mail/starling/internal/mailstore"
 )
 
 func TestOffers(t *testing.T) {

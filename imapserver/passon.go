@@ -7,8 +7,8 @@ import (
 
 	"github.com/emersion/go-imap/v2"
 
-	"github.com/starling-mail/starling/imapserver/wire"
-	"github.com/starling-mail/starling/mailstore"
+	"github.com/starling-mail/starling/internal/format/imapwire"
+	"github.com/starling-mail/starling/internal/mailstore"
 )
 
 // Accounts on a backend get every command that Starling need not understand from their server, as
@@ -31,7 +31,7 @@ func (c *conn) passOn(name string) error {
 
 // understood reads the arguments of a command by the function read. If the account is on a backend
 // and Starling does not know some of the arguments, it passes the command on and returns false.
-func understood[T any](c *conn, name string, read func(*wire.Decoder) (T, error), knows func(*T) error) (args T, ok bool, err error) {
+func understood[T any](c *conn, name string, read func(*imapwire.Decoder) (T, error), knows func(*T) error) (args T, ok bool, err error) {
 	if !c.account.passesCommands {
 		args, err = read(&c.dec)
 		if err == nil {
@@ -54,8 +54,8 @@ func understood[T any](c *conn, name string, read func(*wire.Decoder) (T, error)
 }
 
 // reread parses arguments that were read as a list.
-func reread[T any](c *conn, list []wire.Value, read func(*wire.Decoder) (T, error)) (args T, err error) {
-	d, err := wire.Reread(list, c.dec.Limits, c.dec.UTF8)
+func reread[T any](c *conn, list []imapwire.Value, read func(*imapwire.Decoder) (T, error)) (args T, err error) {
+	d, err := imapwire.Reread(list, c.dec.Limits, c.dec.UTF8)
 	if err != nil {
 		return args, err
 	}
@@ -64,13 +64,13 @@ func reread[T any](c *conn, list []wire.Value, read func(*wire.Decoder) (T, erro
 }
 
 // pass runs a command on the account's server. The client gets the server's responses.
-func (c *conn) pass(name string, args []wire.Value) error {
+func (c *conn) pass(name string, args []imapwire.Value) error {
 	reply, err := c.account.passer.Pass(c.ctx(), c.user.Account, c.passed(name, args), passedResponses{c})
 	return c.respondAsPassed(reply, err)
 }
 
 // passed returns a command for the account's server.
-func (c *conn) passed(name string, args []wire.Value) mailstore.Passed {
+func (c *conn) passed(name string, args []imapwire.Value) mailstore.Passed {
 	p := mailstore.Passed{Name: name, Arguments: args, UTF8: c.dec.UTF8}
 	if s := c.session; s != nil {
 		p.Selected = s.box

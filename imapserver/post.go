@@ -3,9 +3,9 @@ package imapserver
 import (
 	"github.com/emersion/go-imap/v2"
 
+	"github.com/starling-mail/starling/internal/mailstore"
+	"github.com/starling-mail/starling/internal/mailstore/sharing"
 	"github.com/starling-mail/starling/mailbox"
-	"github.com/starling-mail/starling/mailstore"
-	"github.com/starling-mail/starling/sharing"
 )
 
 var errNoPost = no(imap.ResponseCodeNoPerm, "this public mailbox accepts mail only if anyone has the right p")

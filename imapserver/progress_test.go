@@ -7,8 +7,8 @@ import (
 	"testing/synctest"
 	"time"
 
+	"github.com/starling-mail/starling/internal/mailstore/memory"
 	"github.com/starling-mail/starling/internal/testsupport/testwait"
-	"github.com/starling-mail/starling/mailstore/memory"
 )
 
 // TestProgress shows that clients are notified every 10 seconds that a slow command is in progress,

@@ -6,18 +6,18 @@ import (
 
 	"github.com/emersion/go-imap/v2"
 
-	"github.com/starling-mail/starling/imapserver/wire"
+	"github.com/starling-mail/starling/internal/format/imapwire"
+	"github.com/starling-mail/starling/internal/mailstore"
+	"github.com/starling-mail/starling/internal/mailstore/sharing"
 	"github.com/starling-mail/starling/mailbox"
-	"github.com/starling-mail/starling/mailstore"
 	"github.com/starling-mail/starling/quota"
-	"github.com/starling-mail/starling/sharing"
 )
 
 // quotaCommands runs the commands of RFC 9208.
 type quotaCommands struct {
 	client caller
-	dec    *wire.Decoder
-	enc    *wire.Encoder
+	dec    *imapwire.Decoder
+	enc    *imapwire.Encoder
 	needed mailbox.Rights // on another user's mailbox in the arguments
 	user   *connUser
 	access access
@@ -188,9 +188,9 @@ func (cmd quotaCommands) ownQuota(user string, account mailbox.AccountID) (quota
 }
 
 func (cmd quotaCommands) writeQuota(r quota.Report) {
-	list := make([]wire.Quota, len(r.Resources))
+	list := make([]imapwire.Quota, len(r.Resources))
 	for i, x := range r.Resources {
-		list[i] = wire.Quota{Resource: x.Name, Usage: x.Usage, Limit: x.Limit}
+		list[i] = imapwire.Quota{Resource: x.Name, Usage: x.Usage, Limit: x.Limit}
 	}
 	cmd.enc.Quota(r.Root, list)
 }

@@ -10,10 +10,10 @@ import (
 
 	"github.com/emersion/go-imap/v2"
 
-	"github.com/starling-mail/starling/imapserver/wire"
+	"github.com/starling-mail/starling/internal/format/imapwire"
+	"github.com/starling-mail/starling/internal/format/uidset"
+	"github.com/starling-mail/starling/internal/mailstore"
 	"github.com/starling-mail/starling/mailbox"
-	"github.com/starling-mail/starling/mailbox/uidset"
-	"github.com/starling-mail/starling/mailstore"
 )
 
 // Many clients download a mailbox one message after another: they request the next message when
@@ -176,7 +176,7 @@ func (a *aheadReader) run() {
 // are too large for the cache.
 func (a *aheadReader) sizes() map[imap.UID]int64 {
 	sizes := map[imap.UID]int64{}
-	answer := a.source.Fetch(a.ctx, a.key.box, imap.UIDSetNum(a.uids...), &wire.FetchItems{Size: true})
+	answer := a.source.Fetch(a.ctx, a.key.box, imap.UIDSetNum(a.uids...), &imapwire.FetchItems{Size: true})
 	for uid := answer.Next(); uid != 0; uid = answer.Next() {
 		if item := answer.Item(); item != nil {
 			sizes[uid], _ = strconv.ParseInt(string(item.Value), 10, 64)
@@ -206,7 +206,7 @@ func (a *aheadReader) read(sizes map[imap.UID]int64) {
 		left.AddNum(uid)
 	}
 	a.srv.bodies.ahead.remain(a.key, left)
-	wholeMessage := &wire.FetchItems{Sections: make([]wire.FetchSection, 1)} // BODY.PEEK[]
+	wholeMessage := &imapwire.FetchItems{Sections: make([]imapwire.FetchSection, 1)} // BODY.PEEK[]
 	answer := a.source.Fetch(a.ctx, a.key.box, left, wholeMessage)
 
 	room := 2 * a.size // RFC822.SIZE may be an estimate

@@ -8,8 +8,8 @@ import (
 	"time"
 
 	"github.com/starling-mail/starling/imapserver"
+	"github.com/starling-mail/starling/internal/mailstore"
 	"github.com/starling-mail/starling/internal/testsupport/testwait"
-	"github.com/starling-mail/starling/mailstore"
 )
 
 // TestRefusalsAreKept: refusals are logged with the session, and outlast their client.

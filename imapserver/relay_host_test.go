@@ -12,9 +12,9 @@ import (
 
 	"github.com/rs/zerolog"
 
-	"github.com/starling-mail/starling/auth"
 	"github.com/starling-mail/starling/imapserver"
-	"github.com/starling-mail/starling/internal/base/nonblock"
+	"github.com/starling-mail/starling/internal/auth"
+	"github.com/starling-mail/starling/internal/network/nonblock"
 	"github.com/starling-mail/starling/internal/proxy/imaprelay"
 	"github.com/starling-mail/starling/mailbox"
 )

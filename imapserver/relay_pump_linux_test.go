@@ -4,7 +4,7 @@ import (
 	"net"
 	"testing"
 
-	"github.com/starling-mail/starling/internal/base/nonblock"
+	"github.com/starling-mail/starling/internal/network/nonblock"
 )
 
 // TestAfterWrite: a direction parks only if it has read all input, and the receiver has all output.

@@ -8,7 +8,7 @@ import (
 	"time"
 
 	"github.com/starling-mail/starling/imapserver"
-	"github.com/starling-mail/starling/imapserver/imaptest"
+	"github.com/starling-mail/starling/internal/testsupport/imaptest"
 	"github.com/starling-mail/starling/internal/testsupport/testwait"
 )
 

@@ -5,9 +5,9 @@ import (
 
 	"github.com/emersion/go-imap/v2"
 
-	"github.com/starling-mail/starling/imapserver/wire"
+	"github.com/starling-mail/starling/internal/format/imapwire"
+	"github.com/starling-mail/starling/internal/format/uidset"
 	"github.com/starling-mail/starling/mailbox"
-	"github.com/starling-mail/starling/mailbox/uidset"
 )
 
 // maxUID is the highest valid UID.
@@ -23,7 +23,7 @@ type missed struct {
 }
 
 // missed finds the changes that SELECT with QRESYNC must report (RFC 7162 §3.2.5).
-func (c *conn) missed(q *wire.QResync, uidValidity uint32) (m missed, err error) {
+func (c *conn) missed(q *imapwire.QResync, uidValidity uint32) (m missed, err error) {
 	if uidValidity != q.UIDValidity {
 		return missed{}, nil // the client must discard its cache
 	}
@@ -98,7 +98,7 @@ func (c *conn) changesSince(since mailbox.ModSeq, known imap.UIDSet, lastAgreed 
 // agreed returns the last UID up to which the client's sequence numbers are right. The client has
 // sent pairs of sequence number and UID for this comparison (RFC 7162 §3.2.5.2). The sets may be
 // huge, so they are not expanded, and the comparison stops at the first difference.
-func (c *conn) agreed(q *wire.QResync) (last imap.UID) {
+func (c *conn) agreed(q *imapwire.QResync) (last imap.UID) {
 	seqs := slices.Clone(q.Seqs)
 	for _, r := range q.UIDs {
 		for uid := r.Start; uid <= r.Stop && len(seqs) > 0; uid++ {

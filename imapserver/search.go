@@ -10,11 +10,11 @@ import (
 	"github.com/emersion/go-imap/v2"
 	"github.com/rs/zerolog"
 
-	"github.com/starling-mail/starling/imapserver/wire"
+	"github.com/starling-mail/starling/internal/format/imapwire"
+	"github.com/starling-mail/starling/internal/format/uidset"
+	"github.com/starling-mail/starling/internal/mailstore"
+	"github.com/starling-mail/starling/internal/tracker"
 	"github.com/starling-mail/starling/mailbox"
-	"github.com/starling-mail/starling/mailbox/uidset"
-	"github.com/starling-mail/starling/mailstore"
-	"github.com/starling-mail/starling/tracker"
 )
 
 // A searcher finds the messages that match search keys: in the view, in the store or on a backend. It
@@ -114,8 +114,8 @@ func (sr *searcher) indexFailed(err error) {
 // find evaluates a search over the existing messages that the client knows. First it evaluates the
 // keys that need only flags. For the remaining messages it then evaluates the other keys: with data
 // from the store, or on a backend. s must be new.
-func (sr *searcher) find(s *search, keys wire.SearchAnd) (found, error) {
-	if sr.account.lacks != 0 && !wire.EveryKey(keys, func(k wire.SearchKey) bool { return !sr.account.lacksAny(entryOf(k).needs) }) {
+func (sr *searcher) find(s *search, keys imapwire.SearchAnd) (found, error) {
+	if sr.account.lacks != 0 && !imapwire.EveryKey(keys, func(k imapwire.SearchKey) bool { return !sr.account.lacksAny(entryOf(k).needs) }) {
 		return found{}, errUnknown
 	}
 	end, err := sr.takeKeyMemory(keys, s.deadline)
@@ -184,7 +184,7 @@ func (sr *searcher) findByFlags(s *search, keys matchers, uids imap.UIDSet) (res
 
 // findStored evaluates the keys that need data from the store. Before that, the index excludes
 // messages that cannot match.
-func (sr *searcher) findStored(s *search, keys wire.SearchAnd, uids imap.UIDSet) (found, error) {
+func (sr *searcher) findStored(s *search, keys imapwire.SearchAnd, uids imap.UIDSet) (found, error) {
 	searched, query := uids, indexQuery(keys)
 	if s.index != nil {
 		sr.writeLeftOut(keys, uids)
@@ -207,7 +207,7 @@ func (sr *searcher) findStored(s *search, keys wire.SearchAnd, uids imap.UIDSet)
 	memory, learns := s.index.(mailstore.LearningSearcher)
 	learns = learns && query != nil && learnable(keys)
 	var known imap.UIDSet // matches that need not be read again, unless the answer has their mod-sequences
-	if m, ok := memory.(remembering); ok && learns && wire.EveryKey(keys, isNoModSeq) {
+	if m, ok := memory.(remembering); ok && learns && imapwire.EveryKey(keys, isNoModSeq) {
 		known = m.Matches(s.box, query)
 	}
 	scan := func(stage searchStage, uids imap.UIDSet) (found, error) { return sr.scan(s, keys, stage, uids) }
@@ -232,25 +232,25 @@ func (sr *searcher) findStored(s *search, keys wire.SearchAnd, uids imap.UIDSet)
 
 // A remembering index tells the matches that it has learnt, as search.Memory does.
 type remembering interface {
-	Matches(box mailbox.ID, key wire.SearchKey) imap.UIDSet
+	Matches(box mailbox.ID, key imapwire.SearchKey) imap.UIDSet
 }
 
-func isNoModSeq(key wire.SearchKey) bool {
-	_, is := key.(wire.SearchModSeq)
+func isNoModSeq(key imapwire.SearchKey) bool {
+	_, is := key.(imapwire.SearchModSeq)
 	return !is
 }
 
 // learnable reports whether a search gives an exact answer to the query that indexQuery makes of its
 // keys. The messages compared with this query have the right flags already.
-func learnable(keys wire.SearchAnd) bool {
-	return !slices.ContainsFunc(keys, func(k wire.SearchKey) bool { return !needsOnlyFlags(k) && !exactlyIndexed(k) })
+func learnable(keys imapwire.SearchAnd) bool {
+	return !slices.ContainsFunc(keys, func(k imapwire.SearchKey) bool { return !needsOnlyFlags(k) && !exactlyIndexed(k) })
 }
 
 // writeLeftOut tells the client if attachments were not searched, because the index has no text of
 // them.
-func (sr *searcher) writeLeftOut(key wire.SearchKey, uids imap.UIDSet) {
+func (sr *searcher) writeLeftOut(key imapwire.SearchKey, uids imap.UIDSet) {
 	index, ok := sr.index.(mailstore.AttachmentSearcher)
-	if !ok || !containsText(key, func(t wire.SearchText) bool { return t.In != wire.InHeader && t.Text != "" }) {
+	if !ok || !containsText(key, func(t imapwire.SearchText) bool { return t.In != imapwire.InHeader && t.Text != "" }) {
 		return
 	}
 	messages, err := index.Attachments(sr.client.ctx(), sr.session.box, uids, mailstore.LeftOut)
@@ -262,7 +262,7 @@ func (sr *searcher) writeLeftOut(key wire.SearchKey, uids imap.UIDSet) {
 
 // A delegated is a key that a backend evaluates.
 type delegated struct {
-	key   wire.SearchKey
+	key   imapwire.SearchKey
 	found imap.UIDSet
 }
 
@@ -271,7 +271,7 @@ type delegated struct {
 const maxDelegated = 64
 
 // delegate compiles a key that the backend evaluates.
-func (s *search) delegate(key wire.SearchKey) (matcher, error) {
+func (s *search) delegate(key imapwire.SearchKey) (matcher, error) {
 	if len(s.delegated) >= maxDelegated {
 		return matcher{}, no(imap.ResponseCodeLimit, "the search mixes texts and flags in too many places")
 	}
@@ -297,8 +297,8 @@ func (sr *searcher) askUpstream(s *search, uids imap.UIDSet) error {
 }
 
 // groupUnchanging combines the keys for the backend into one, so that one question is enough.
-func groupUnchanging(keys wire.SearchAnd) wire.SearchAnd {
-	var ours, theirs wire.SearchAnd
+func groupUnchanging(keys imapwire.SearchAnd) imapwire.SearchAnd {
+	var ours, theirs imapwire.SearchAnd
 	for _, k := range keys {
 		if unchanging(k) {
 			theirs = append(theirs, k)

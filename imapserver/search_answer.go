@@ -6,9 +6,9 @@ import (
 
 	"github.com/emersion/go-imap/v2"
 
-	"github.com/starling-mail/starling/imapserver/wire"
+	"github.com/starling-mail/starling/internal/format/imapwire"
+	"github.com/starling-mail/starling/internal/format/uidset"
 	"github.com/starling-mail/starling/mailbox"
-	"github.com/starling-mail/starling/mailbox/uidset"
 )
 
 // found is the result of a search.
@@ -106,7 +106,7 @@ func (f *found) selected(o *imap.SearchOptions, page []imap.UID) imap.UIDSet {
 }
 
 // writeFound writes the SEARCH or ESEARCH response, and saves the result if SAVE was given.
-func (cmd searchCommands) writeFound(args *wire.Search, f found) error {
+func (cmd searchCommands) writeFound(args *imapwire.Search, f found) error {
 	if args.Partial != nil {
 		return cmd.writePage(args, f)
 	}
@@ -135,7 +135,7 @@ func (cmd searchCommands) writeFound(args *wire.Search, f found) error {
 
 // writePage answers a SEARCH or SORT with the return option PARTIAL (RFC 9394 §3.1, RFC 5267 §4.4),
 // and saves its result if SAVE was given.
-func (cmd searchCommands) writePage(args *wire.Search, f found) error {
+func (cmd searchCommands) writePage(args *imapwire.Search, f found) error {
 	start, end := args.Partial.Bounds(len(f.uids))
 	page := f.uids[start:end]
 	var selected imap.UIDSet
@@ -167,7 +167,7 @@ func (cmd searchCommands) writePage(args *wire.Search, f found) error {
 }
 
 // searchData returns the data of an ESEARCH response.
-func (cmd searchCommands) searchData(args *wire.Search, f *found) imap.SearchData {
+func (cmd searchCommands) searchData(args *imapwire.Search, f *found) imap.SearchData {
 	nums := cmd.numbersOf(f.uids)
 	data := imap.SearchData{Count: uint32(len(nums))}
 	if args.ModSeq {
@@ -250,7 +250,7 @@ func (cmd searchCommands) highestAmong(uids imap.UIDSet) (highest mailbox.ModSeq
 
 // partialSet returns the UIDs of set that p selects by their position in set (RFC 9394 §3.3). If p
 // is nil, it returns the whole set.
-func partialSet(set imap.UIDSet, p *wire.Partial) imap.UIDSet {
+func partialSet(set imap.UIDSet, p *imapwire.Partial) imap.UIDSet {
 	if p == nil {
 		return set
 	}

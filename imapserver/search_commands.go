@@ -6,16 +6,16 @@ import (
 
 	"github.com/emersion/go-imap/v2"
 
-	"github.com/starling-mail/starling/imapserver/wire"
-	"github.com/starling-mail/starling/tracker"
+	"github.com/starling-mail/starling/internal/format/imapwire"
+	"github.com/starling-mail/starling/internal/tracker"
 )
 
 // searchCommands reads and answers SEARCH, ESEARCH, SORT, THREAD and CANCELUPDATE.
 type searchCommands struct {
 	client   searchCommandsClient
 	current  *commandState
-	dec      *wire.Decoder
-	enc      *wire.Encoder
+	dec      *imapwire.Decoder
+	enc      *imapwire.Encoder
 	enabled  extension
 	account  *account
 	session  *session           // nil unless selected
@@ -30,8 +30,8 @@ type searchCommands struct {
 // A searchCommandsClient is the part of a conn that searchCommands uses.
 type searchCommandsClient interface {
 	ctx() context.Context
-	allowNews(items *wire.FetchItems) error
-	announceSearched(keys wire.SearchKey) error
+	allowNews(items *imapwire.FetchItems) error
+	announceSearched(keys imapwire.SearchKey) error
 	flushFull() error
 	names(counts bool) ([]listed, error)
 	requireModSeqs(used bool) error
@@ -79,7 +79,7 @@ func (cmd searchCommands) search() error {
 }
 
 // findFor evaluates the search keys of a command.
-func (cmd searchCommands) findFor(s *search, args *wire.Search) (found, error) {
+func (cmd searchCommands) findFor(s *search, args *imapwire.Search) (found, error) {
 	if err := cmd.client.requireModSeqs(args.ModSeq); err != nil {
 		return found{}, err
 	}
@@ -95,7 +95,7 @@ func (cmd searchCommands) findFor(s *search, args *wire.Search) (found, error) {
 
 // unsave empties the saved result of a search if a command that should have replaced it fails with
 // NO (RFC 5182 §2.1). It returns err.
-func (cmd searchCommands) unsave(args *wire.Search, err error) error {
+func (cmd searchCommands) unsave(args *imapwire.Search, err error) error {
 	if args.Extended && args.Return.ReturnSave {
 		if st := statusFor(err); st != nil && st.kind == imap.StatusResponseTypeNo {
 			cmd.session.saved = nil

@@ -15,13 +15,13 @@ import (
 	"pgregory.net/rapid"
 
 	"github.com/starling-mail/starling/imapserver"
-	"github.com/starling-mail/starling/imapserver/wire"
+	"github.com/starling-mail/starling/internal/format/imapwire"
+	"github.com/starling-mail/starling/internal/format/message"
+	"github.com/starling-mail/starling/internal/format/message/messagetest"
+	"github.com/starling-mail/starling/internal/format/uidset"
+	"github.com/starling-mail/starling/internal/mailstore"
+	"github.com/starling-mail/starling/internal/search"
 	"github.com/starling-mail/starling/mailbox"
-	"github.com/starling-mail/starling/mailbox/uidset"
-	"github.com/starling-mail/starling/mailstore"
-	"github.com/starling-mail/starling/message"
-	"github.com/starling-mail/starling/message/messagetest"
-	"github.com/starling-mail/starling/search"
 )
 
 // A searchModel finds the right result of a search by comparing each mail with the keys. It also
@@ -44,7 +44,7 @@ func newSearchModel(mails []string) *searchModel {
 	return m
 }
 
-func (m *searchModel) Search(_ context.Context, _ mailbox.ID, uids imap.UIDSet, key wire.SearchKey) (imap.UIDSet, error) {
+func (m *searchModel) Search(_ context.Context, _ mailbox.ID, uids imap.UIDSet, key imapwire.SearchKey) (imap.UIDSet, error) {
 	m.asked.Add(1)
 	seed := m.seed.Load()
 	if seed == 0 {
@@ -60,58 +60,58 @@ func (m *searchModel) Search(_ context.Context, _ mailbox.ID, uids imap.UIDSet, 
 }
 
 // match evaluates a key for the mail with index i.
-func (m *searchModel) match(key wire.SearchKey, i int) bool {
+func (m *searchModel) match(key imapwire.SearchKey, i int) bool {
 	parsed, mail := m.parsed[i], m.mails[i]
 	switch k := key.(type) {
-	case wire.SearchAnd:
-		return !slices.ContainsFunc(k, func(k wire.SearchKey) bool { return !m.match(k, i) })
-	case wire.SearchOr:
-		return slices.ContainsFunc(k, func(k wire.SearchKey) bool { return m.match(k, i) })
-	case wire.SearchNot:
+	case imapwire.SearchAnd:
+		return !slices.ContainsFunc(k, func(k imapwire.SearchKey) bool { return !m.match(k, i) })
+	case imapwire.SearchOr:
+		return slices.ContainsFunc(k, func(k imapwire.SearchKey) bool { return m.match(k, i) })
+	case imapwire.SearchNot:
 		return !m.match(k.Key, i)
-	case wire.SearchFlag:
+	case imapwire.SearchFlag:
 		return i%2 == 0
-	case wire.SearchSize:
+	case imapwire.SearchSize:
 		if k.Larger {
 			return int64(len(mail)) > k.Size
 		}
 		return int64(len(mail)) < k.Size
-	case wire.SearchText:
+	case imapwire.SearchText:
 		x := message.NewMatcher(k.Text)
 		switch {
 		case k.Envelope:
 			return x.Envelope(parsed, k.Field)
-		case k.In == wire.InHeader:
+		case k.In == imapwire.InHeader:
 			r := parsed.Root.Header()
 			return x.Header([]byte(mail[r.Start:r.End]), k.Field)
 		}
-		found, err := x.Text(parsed, strings.NewReader(mail), k.In == wire.InText)
+		found, err := x.Text(parsed, strings.NewReader(mail), k.In == imapwire.InText)
 		return found && err == nil
 	}
 	panic(fmt.Sprintf("key %T", key))
 }
 
 // command returns a key as a client writes it in SEARCH.
-func command(key wire.SearchKey) string {
-	join := func(keys []wire.SearchKey) (list []string) {
+func command(key imapwire.SearchKey) string {
+	join := func(keys []imapwire.SearchKey) (list []string) {
 		for _, k := range keys {
 			list = append(list, command(k))
 		}
 		return list
 	}
 	switch k := key.(type) {
-	case wire.SearchAnd:
+	case imapwire.SearchAnd:
 		return "(" + strings.Join(join(k), " ") + ")"
-	case wire.SearchOr:
+	case imapwire.SearchOr:
 		return "OR " + strings.Join(join(k), " ")
-	case wire.SearchNot:
+	case imapwire.SearchNot:
 		return "NOT " + command(k.Key)
-	case wire.SearchFlag:
+	case imapwire.SearchFlag:
 		return "SEEN"
-	case wire.SearchSize:
+	case imapwire.SearchSize:
 		return fmt.Sprintf("%s %d", map[bool]string{true: "LARGER", false: "SMALLER"}[k.Larger], k.Size)
-	case wire.SearchText:
-		name := map[wire.SearchIn]string{wire.InBody: "BODY", wire.InText: "TEXT", wire.InHeader: "HEADER " + k.Field}[k.In]
+	case imapwire.SearchText:
+		name := map[imapwire.SearchIn]string{imapwire.InBody: "BODY", imapwire.InText: "TEXT", imapwire.InHeader: "HEADER " + k.Field}[k.In]
 		if k.Envelope {
 			name = k.Field
 		}
@@ -121,18 +121,18 @@ func command(key wire.SearchKey) string {
 }
 
 // searchKeys generates keys that some mails match and others do not.
-func searchKeys(mails []string) *rapid.Generator[wire.SearchKey] {
-	text := rapid.Custom(func(t *rapid.T) wire.SearchKey {
+func searchKeys(mails []string) *rapid.Generator[imapwire.SearchKey] {
+	text := rapid.Custom(func(t *rapid.T) imapwire.SearchKey {
 		words := strings.FieldsFunc(rapid.SampledFrom(mails).Draw(t, "mail"), func(r rune) bool { return r <= ' ' || r >= 0x7f || r == '"' || r == '\\' })
-		k := wire.SearchText{Text: rapid.SampledFrom(words).Draw(t, "word")}
+		k := imapwire.SearchText{Text: rapid.SampledFrom(words).Draw(t, "word")}
 		if n := rapid.IntRange(1, 4).Draw(t, "length"); n < len(k.Text) {
 			k.Text = k.Text[:n]
 		}
 		switch rapid.IntRange(0, 3).Draw(t, "in") {
 		case 0:
-			k.In = wire.InBody
+			k.In = imapwire.InBody
 		case 1:
-			k.In = wire.InText
+			k.In = imapwire.InText
 		case 2:
 			k.Field = rapid.SampledFrom([]string{"Received", "Content-Type", "Message-ID"}).Draw(t, "field")
 		default:
@@ -140,19 +140,21 @@ func searchKeys(mails []string) *rapid.Generator[wire.SearchKey] {
 		}
 		return k
 	})
-	flag := rapid.Just[wire.SearchKey](wire.SearchFlag(imap.FlagSeen))
-	size := rapid.Custom(func(t *rapid.T) wire.SearchKey {
-		return wire.SearchSize{Larger: rapid.Bool().Draw(t, "larger"), Size: int64(len(rapid.SampledFrom(mails).Draw(t, "mail")))}
+	flag := rapid.Just[imapwire.SearchKey](imapwire.SearchFlag(imap.FlagSeen))
+	size := rapid.Custom(func(t *rapid.T) imapwire.SearchKey {
+		return imapwire.SearchSize{Larger: rapid.Bool().Draw(t, "larger"), Size: int64(len(rapid.SampledFrom(mails).Draw(t, "mail")))}
 	})
 	key := rapid.OneOf(text, text, flag, size)
 	for range 2 {
 		inner := key
 		key = rapid.OneOf(inner,
-			rapid.Custom(func(t *rapid.T) wire.SearchKey {
-				return wire.SearchAnd(rapid.SliceOfN(inner, 1, 3).Draw(t, "and"))
+			rapid.Custom(func(t *rapid.T) imapwire.SearchKey {
+				return imapwire.SearchAnd(rapid.SliceOfN(inner, 1, 3).Draw(t, "and"))
 			}),
-			rapid.Custom(func(t *rapid.T) wire.SearchKey { return wire.SearchOr(rapid.SliceOfN(inner, 2, 2).Draw(t, "or")) }),
-			rapid.Custom(func(t *rapid.T) wire.SearchKey { return wire.SearchNot{Key: inner.Draw(t, "not")} }))
+			rapid.Custom(func(t *rapid.T) imapwire.SearchKey {
+				return imapwire.SearchOr(rapid.SliceOfN(inner, 2, 2).Draw(t, "or"))
+			}),
+			rapid.Custom(func(t *rapid.T) imapwire.SearchKey { return imapwire.SearchNot{Key: inner.Draw(t, "not")} }))
 	}
 	return key
 }
@@ -347,7 +349,7 @@ func (h *host) beside(index mailstore.Searcher) (plain, indexed *client) {
 // partlyRead is an index without the attachments of the messages 2 and 3. It excludes no message.
 type partlyRead struct{}
 
-func (partlyRead) Search(_ context.Context, _ mailbox.ID, uids imap.UIDSet, _ wire.SearchKey) (imap.UIDSet, error) {
+func (partlyRead) Search(_ context.Context, _ mailbox.ID, uids imap.UIDSet, _ imapwire.SearchKey) (imap.UIDSet, error) {
 	return uids, nil
 }
 

@@ -7,14 +7,14 @@ import (
 
 	"github.com/emersion/go-imap/v2"
 
-	"github.com/starling-mail/starling/imapserver/wire"
+	"github.com/starling-mail/starling/internal/format/imapwire"
+	"github.com/starling-mail/starling/internal/format/message"
+	"github.com/starling-mail/starling/internal/format/uidset"
+	"github.com/starling-mail/starling/internal/mailstore"
 	"github.com/starling-mail/starling/mailbox"
-	"github.com/starling-mail/starling/mailbox/uidset"
-	"github.com/starling-mail/starling/mailstore"
-	"github.com/starling-mail/starling/message"
 )
 
-// A keyEntry has all that the server knows of a search key, except for its syntax (package wire).
+// A keyEntry has all that the server knows of a search key, except for its syntax (package imapwire).
 type keyEntry struct {
 	needs   mailstore.Ability // that the account's store must have
 	cost    cost
@@ -23,7 +23,7 @@ type keyEntry struct {
 	match   match
 	// prepare makes match for one search, if match is nil. It is the same function for all keys of
 	// a type, because one command may have thousands of sets or texts.
-	prepare func(*search, wire.SearchKey) (match, error)
+	prepare func(*search, imapwire.SearchKey) (match, error)
 }
 
 // A match function reports whether a message matches.
@@ -40,22 +40,22 @@ const (
 )
 
 // entryOf returns the entry of a key that does not consist of other keys. A new key needs an entry
-// here, and its syntax in package wire.
-func entryOf(key wire.SearchKey) keyEntry {
+// here, and its syntax in package imapwire.
+func entryOf(key imapwire.SearchKey) keyEntry {
 	switch k := key.(type) {
-	case wire.SearchSet:
-		return keyEntry{prepare: func(s *search, key wire.SearchKey) (match, error) {
-			set, err := s.resolve(key.(wire.SearchSet).Set)
+	case imapwire.SearchSet:
+		return keyEntry{prepare: func(s *search, key imapwire.SearchKey) (match, error) {
+			set, err := s.resolve(key.(imapwire.SearchSet).Set)
 			return func(m *candidate) (bool, error) { return set.Contains(m.UID), nil }, err
 		}}
-	case wire.SearchFlag:
-		if imap.Flag(k) == wire.FlagRecent {
+	case imapwire.SearchFlag:
+		if imap.Flag(k) == imapwire.FlagRecent {
 			return keyEntry{match: func(m *candidate) (bool, error) { return m.recent.Contains(m.UID), nil }}
 		}
 		return keyEntry{match: func(m *candidate) (bool, error) { return m.Flags.Has(imap.Flag(k)), nil }}
-	case wire.SearchModSeq:
+	case imapwire.SearchModSeq:
 		return keyEntry{match: func(m *candidate) (bool, error) { return m.ModSeq >= mailbox.ModSeq(k.ModSeq), nil }}
-	case wire.SearchSize:
+	case imapwire.SearchSize:
 		return keyEntry{
 			cost:    byRow,
 			fields:  mailstore.FieldSize,
@@ -67,8 +67,8 @@ func entryOf(key wire.SearchKey) keyEntry {
 				return m.row.Size < k.Size, nil
 			},
 		}
-	case wire.SearchDate:
-		if k.Of == wire.DateSent {
+	case imapwire.SearchDate:
+		if k.Of == imapwire.DateSent {
 			return keyEntry{
 				cost:    byRow,
 				fields:  mailstore.FieldStructure,
@@ -87,9 +87,9 @@ func entryOf(key wire.SearchKey) keyEntry {
 				return onDay(m.row.Received, k.When, k.Date), nil
 			},
 		}
-	case wire.SearchText:
+	case imapwire.SearchText:
 		return keyEntry{cost: textCost(k), fields: mailstore.FieldStructure, indexed: true, prepare: prepareText}
-	case wire.SearchAge:
+	case imapwire.SearchAge:
 		return keyEntry{
 			needs:  mailstore.Ages,
 			cost:   byRow,
@@ -104,7 +104,7 @@ func entryOf(key wire.SearchKey) keyEntry {
 				return !m.row.Received.Before(then), nil
 			},
 		}
-	case wire.SearchSaved:
+	case imapwire.SearchSaved:
 		return keyEntry{
 			needs:  mailstore.SaveDates,
 			cost:   byRow,
@@ -113,9 +113,9 @@ func entryOf(key wire.SearchKey) keyEntry {
 				return onDay(m.row.Saved, k.When, k.Date), nil
 			},
 		}
-	case wire.SearchSaveDates: // the store has the save date of every message
+	case imapwire.SearchSaveDates: // the store has the save date of every message
 		return keyEntry{needs: mailstore.SaveDates, cost: byRow, match: func(*candidate) (bool, error) { return true, nil }}
-	case wire.SearchObjectID:
+	case imapwire.SearchObjectID:
 		prefix := emailPrefix
 		if k.Thread {
 			prefix = threadPrefix
@@ -135,13 +135,13 @@ func entryOf(key wire.SearchKey) keyEntry {
 	}
 	return keyEntry{
 		cost:    byBody,
-		prepare: func(*search, wire.SearchKey) (match, error) { return nil, bad("unknown search key") },
+		prepare: func(*search, imapwire.SearchKey) (match, error) { return nil, bad("unknown search key") },
 	}
 }
 
-// prepareText is keyEntry.prepare for a wire.SearchText.
-func prepareText(s *search, key wire.SearchKey) (match, error) {
-	k := key.(wire.SearchText)
+// prepareText is keyEntry.prepare for a imapwire.SearchText.
+func prepareText(s *search, key imapwire.SearchKey) (match, error) {
+	k := key.(imapwire.SearchText)
 	if k.Fuzzy && k.Text != "" {
 		s.fuzzy = true
 		return newFuzzyText(k).match, nil
@@ -155,38 +155,38 @@ func prepareText(s *search, key wire.SearchKey) (match, error) {
 
 // onDay compares a time with a date, "disregarding time and timezone" (RFC 9051 §6.4.4): it uses the
 // day that the time has in its own time zone.
-func onDay(t time.Time, when wire.DateWhen, date time.Time) bool {
+func onDay(t time.Time, when imapwire.DateWhen, date time.Time) bool {
 	day := time.Date(t.Year(), t.Month(), t.Day(), 0, 0, 0, 0, time.UTC)
 	switch when {
-	case wire.Before:
+	case imapwire.Before:
 		return day.Before(date)
-	case wire.Since:
+	case imapwire.Since:
 		return !day.Before(date)
 	}
 	return day.Equal(date)
 }
 
-func textCost(k wire.SearchText) cost {
+func textCost(k imapwire.SearchText) cost {
 	switch {
 	case k.Envelope:
 		return byRow
-	case k.In == wire.InHeader:
+	case k.In == imapwire.InHeader:
 		return byHeader
 	}
 	return byBody
 }
 
 // needsOnlyFlags reports whether key is evaluated before all keys that need more than flags.
-func needsOnlyFlags(key wire.SearchKey) bool {
-	return wire.EveryKey(key, func(k wire.SearchKey) bool { return entryOf(k).cost == byFlags })
+func needsOnlyFlags(key imapwire.SearchKey) bool {
+	return imapwire.EveryKey(key, func(k imapwire.SearchKey) bool { return entryOf(k).cost == byFlags })
 }
 
 // unchanging reports whether a message gives the same result for key at any time, except if key
 // depends on the present time. A backend can evaluate such keys. The key ALL needs no search, so
 // the result for it is false.
-func unchanging(key wire.SearchKey) bool {
+func unchanging(key imapwire.SearchKey) bool {
 	hasKeys := false
-	allUnchanging := wire.EveryKey(key, func(k wire.SearchKey) bool {
+	allUnchanging := imapwire.EveryKey(key, func(k imapwire.SearchKey) bool {
 		hasKeys = true
 		return entryOf(k).cost > byFlags
 	})
@@ -194,23 +194,23 @@ func unchanging(key wire.SearchKey) bool {
 }
 
 // exactlyIndexed reports whether indexKey keeps the whole of key.
-func exactlyIndexed(key wire.SearchKey) bool {
-	return wire.EveryKey(key, func(k wire.SearchKey) bool { return entryOf(k).indexed }) &&
-		!containsText(key, func(t wire.SearchText) bool { return t.Fuzzy })
+func exactlyIndexed(key imapwire.SearchKey) bool {
+	return imapwire.EveryKey(key, func(k imapwire.SearchKey) bool { return entryOf(k).indexed }) &&
+		!containsText(key, func(t imapwire.SearchText) bool { return t.Fuzzy })
 }
 
 // containsText reports whether key contains a text key that the given function accepts.
-func containsText(key wire.SearchKey, is func(wire.SearchText) bool) bool {
-	return !wire.EveryKey(key, func(k wire.SearchKey) bool {
-		t, ok := k.(wire.SearchText)
+func containsText(key imapwire.SearchKey, is func(imapwire.SearchText) bool) bool {
+	return !imapwire.EveryKey(key, func(k imapwire.SearchKey) bool {
+		t, ok := k.(imapwire.SearchText)
 		return !ok || !is(t)
 	})
 }
 
 // indexQuery returns the key for which the index is asked, or nil if it is not needed: dates and
 // sizes alone are faster without it.
-func indexQuery(keys wire.SearchAnd) wire.SearchKey {
-	if query := indexKey(keys); query != nil && containsText(query, func(wire.SearchText) bool { return true }) {
+func indexQuery(keys imapwire.SearchAnd) imapwire.SearchKey {
+	if query := indexKey(keys); query != nil && containsText(query, func(imapwire.SearchText) bool { return true }) {
 		return query
 	}
 	return nil
@@ -219,10 +219,10 @@ func indexQuery(keys wire.SearchAnd) wire.SearchKey {
 // indexKey converts a key for the index, which knows only unchanging data and exact texts. The new
 // key matches all messages that the given one matches, and possibly others. The result is nil if the
 // new key would match all messages.
-func indexKey(key wire.SearchKey) wire.SearchKey {
+func indexKey(key imapwire.SearchKey) imapwire.SearchKey {
 	switch k := key.(type) {
-	case wire.SearchAnd:
-		var and wire.SearchAnd
+	case imapwire.SearchAnd:
+		var and imapwire.SearchAnd
 		for _, part := range k {
 			if q := indexKey(part); q != nil {
 				and = append(and, q)
@@ -232,8 +232,8 @@ func indexKey(key wire.SearchKey) wire.SearchKey {
 			return and
 		}
 		return nil
-	case wire.SearchOr:
-		or := make(wire.SearchOr, 0, len(k))
+	case imapwire.SearchOr:
+		or := make(imapwire.SearchOr, 0, len(k))
 		for _, part := range k {
 			q := indexKey(part)
 			if q == nil {
@@ -242,12 +242,12 @@ func indexKey(key wire.SearchKey) wire.SearchKey {
 			or = append(or, q)
 		}
 		return or
-	case wire.SearchNot:
+	case imapwire.SearchNot:
 		if exactlyIndexed(k) {
 			return k
 		}
 		return nil
-	case wire.SearchText:
+	case imapwire.SearchText:
 		if k.Fuzzy && k.Text != "" {
 			return fuzzyIndexKey(k)
 		}
@@ -297,21 +297,21 @@ func (x matchers) any(m *candidate) (bool, error) {
 }
 
 // compile turns the keys of a new search into matchers.
-func (s *search) compile(keys wire.SearchAnd) error {
+func (s *search) compile(keys imapwire.SearchAnd) error {
 	s.within = allUIDs
 	if s.upstream != nil {
 		keys = groupUnchanging(keys)
 	}
 	for _, key := range keys {
 		switch k := key.(type) {
-		case wire.SearchSet:
+		case imapwire.SearchSet:
 			uids, err := s.resolve(k.Set)
 			if err != nil {
 				return err
 			}
 			s.within = uidset.Intersect(s.within, uids)
 			continue
-		case wire.SearchAnd:
+		case imapwire.SearchAnd:
 			if len(k) == 0 { // ALL
 				continue
 			}
@@ -338,21 +338,21 @@ func (s *search) compile(keys wire.SearchAnd) error {
 }
 
 // matcher compiles one key.
-func (s *search) matcher(key wire.SearchKey) (matcher, error) {
+func (s *search) matcher(key imapwire.SearchKey) (matcher, error) {
 	if s.upstream != nil && unchanging(key) {
 		return s.delegate(key)
 	}
 	switch k := key.(type) {
-	case wire.SearchAnd:
+	case imapwire.SearchAnd:
 		if len(k) == 1 {
 			return s.matcher(k[0])
 		}
 		list, err := s.matchers(k)
 		return matcher{list.cost(), list.all}, err
-	case wire.SearchOr:
+	case imapwire.SearchOr:
 		list, err := s.matchers(k)
 		return matcher{list.cost(), list.any}, err
-	case wire.SearchNot:
+	case imapwire.SearchNot:
 		m, err := s.matcher(k.Key)
 		return matcher{m.cost, func(c *candidate) (bool, error) {
 			ok, err := m.match(c)
@@ -371,7 +371,7 @@ func (s *search) matcher(key wire.SearchKey) (matcher, error) {
 	return matcher{e.cost, e.match}, nil
 }
 
-func (s *search) matchers(keys []wire.SearchKey) (matchers, error) {
+func (s *search) matchers(keys []imapwire.SearchKey) (matchers, error) {
 	list := make(matchers, len(keys))
 	for i, k := range keys {
 		var err error

@@ -8,9 +8,9 @@ import (
 
 	"github.com/emersion/go-imap/v2"
 
-	"github.com/starling-mail/starling/imapserver/wire"
+	"github.com/starling-mail/starling/internal/format/imapwire"
+	"github.com/starling-mail/starling/internal/mailstore"
 	"github.com/starling-mail/starling/mailbox"
-	"github.com/starling-mail/starling/mailstore"
 )
 
 // searchMailboxes is ESEARCH (RFC 7377). Each mailbox with matches gets its own response.
@@ -22,7 +22,7 @@ func (cmd searchCommands) searchMailboxes() error {
 	if err != nil {
 		return err
 	}
-	selectedOnly := !slices.ContainsFunc(args.Sources, func(s wire.SearchSource) bool { return s.Filter != wire.NotifySelected })
+	selectedOnly := !slices.ContainsFunc(args.Sources, func(s imapwire.SearchSource) bool { return s.Filter != imapwire.NotifySelected })
 	switch {
 	case selectedOnly && cmd.session == nil:
 		return bad("no mailbox is selected")
@@ -82,7 +82,7 @@ func (cmd searchCommands) searchMailboxes() error {
 
 // searched returns the mailboxes to search, sorted by name. Mailboxes that do not exist or that the
 // user may not read are left out (RFC 7377 §2.2).
-func (cmd searchCommands) searched(sources []wire.SearchSource, selectedOnly bool) (boxes []mailstore.Info, err error) {
+func (cmd searchCommands) searched(sources []imapwire.SearchSource, selectedOnly bool) (boxes []mailstore.Info, err error) {
 	if s := cmd.session; selectedOnly { // others may have renamed it, so it cannot be found by its name
 		return []mailstore.Info{{ID: s.box, Name: s.name, UIDValidity: s.view.UIDValidity(), NoModSeqs: s.noModSeqs}}, nil
 	}
@@ -97,7 +97,7 @@ func (cmd searchCommands) searched(sources []wire.SearchSource, selectedOnly boo
 	}
 	for i := range names {
 		n := &names[i]
-		chosen := func(s wire.SearchSource) bool { return cmd.chooses(&s, n) }
+		chosen := func(s imapwire.SearchSource) bool { return cmd.chooses(&s, n) }
 		if !n.ID.IsZero() && slices.ContainsFunc(sources, chosen) && cmd.access.rightsOn(&n.Info).Has(mailbox.RightRead) {
 			boxes = append(boxes, n.Info)
 		}
@@ -106,23 +106,23 @@ func (cmd searchCommands) searched(sources []wire.SearchSource, selectedOnly boo
 }
 
 // chooses reports whether a source of ESEARCH has the mailbox.
-func (cmd searchCommands) chooses(s *wire.SearchSource, box *listed) bool {
+func (cmd searchCommands) chooses(s *imapwire.SearchSource, box *listed) bool {
 	switch s.Filter {
-	case wire.NotifySelected:
+	case imapwire.NotifySelected:
 		return cmd.session != nil && cmd.session.box == box.ID
-	case wire.NotifyInboxes, wire.NotifyPersonal: // mail can be delivered to any mailbox
+	case imapwire.NotifyInboxes, imapwire.NotifyPersonal: // mail can be delivered to any mailbox
 		return !cmd.access.foreign(&box.Info)
-	case wire.NotifySubscribed:
+	case imapwire.NotifySubscribed:
 		return box.Subscribed
 	}
 	return slices.ContainsFunc(s.Mailboxes, func(name string) bool {
 		below, ok := strings.CutPrefix(box.Name, name+mailbox.Delimiter)
-		return box.Name == name || ok && s.Filter == wire.NotifySubtree && !(s.OneLevel && strings.Contains(below, mailbox.Delimiter))
+		return box.Name == name || ok && s.Filter == imapwire.NotifySubtree && !(s.OneLevel && strings.Contains(below, mailbox.Delimiter))
 	})
 }
 
 // findUnselected searches a mailbox that is not selected. A zero deadline is none.
-func (sr *searcher) findUnselected(box *mailstore.Info, keys wire.SearchAnd, deadline time.Time) (result found, err error) {
+func (sr *searcher) findUnselected(box *mailstore.Info, keys imapwire.SearchAnd, deadline time.Time) (result found, err error) {
 	end, err := sr.takeKeyMemory(keys, deadline)
 	if err != nil {
 		return found{}, err

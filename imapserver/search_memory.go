@@ -4,7 +4,7 @@ import (
 	"context"
 	"time"
 
-	"github.com/starling-mail/starling/imapserver/wire"
+	"github.com/starling-mail/starling/internal/format/imapwire"
 )
 
 // Compiled keys take far more memory than their command. So the rare searches with very many keys or
@@ -17,10 +17,10 @@ const (
 )
 
 // compiledSize estimates the memory that a search of the built-in store needs for its keys.
-func compiledSize(keys wire.SearchAnd) (bytes int64) {
-	wire.EveryKey(keys, func(key wire.SearchKey) bool {
+func compiledSize(keys imapwire.SearchAnd) (bytes int64) {
+	imapwire.EveryKey(keys, func(key imapwire.SearchKey) bool {
 		bytes += compiledKeySize
-		if text, ok := key.(wire.SearchText); ok {
+		if text, ok := key.(imapwire.SearchText); ok {
 			bytes += int64(len(text.Text)) * compiledOctetSize
 		}
 		return true
@@ -30,7 +30,7 @@ func compiledSize(keys wire.SearchAnd) (bytes int64) {
 
 // takeKeyMemory waits for the memory to compile keys. A zero deadline is none. If there is no error, the
 // caller must call end before it writes the result, because the client may be slow.
-func (sr *searcher) takeKeyMemory(keys wire.SearchAnd, deadline time.Time) (end func(), err error) {
+func (sr *searcher) takeKeyMemory(keys imapwire.SearchAnd, deadline time.Time) (end func(), err error) {
 	bytes := compiledSize(keys)
 	if bytes < largeSearch || !sr.account.searchesItself { // a slow backend must not hold up other users
 		return func() {}, nil

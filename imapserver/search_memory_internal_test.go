@@ -8,7 +8,7 @@ import (
 	"testing/synctest"
 	"time"
 
-	"github.com/starling-mail/starling/imapserver/wire"
+	"github.com/starling-mail/starling/internal/format/imapwire"
 	"github.com/starling-mail/starling/mailbox"
 )
 
@@ -23,7 +23,7 @@ func (patientClient) checkClient() error   { return nil }
 func TestLargeSearchesTakeTurns(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		var workers searchWorkers
-		take := func(user byte, isBuiltIn bool, keys wire.SearchAnd) (func(), error) {
+		take := func(user byte, isBuiltIn bool, keys imapwire.SearchAnd) (func(), error) {
 			sr := searcher{
 				client:  patientClient{},
 				account: &account{searchesItself: isBuiltIn},
@@ -32,8 +32,8 @@ func TestLargeSearchesTakeTurns(t *testing.T) {
 			}
 			return sr.takeKeyMemory(keys, time.Now().Add(time.Minute))
 		}
-		manyKeys := slices.Repeat(wire.SearchAnd{wire.SearchText{Text: "a"}}, 20_000)
-		longText := wire.SearchAnd{wire.SearchNot{Key: wire.SearchText{Text: strings.Repeat("a", 200_000)}}}
+		manyKeys := slices.Repeat(imapwire.SearchAnd{imapwire.SearchText{Text: "a"}}, 20_000)
+		longText := imapwire.SearchAnd{imapwire.SearchNot{Key: imapwire.SearchText{Text: strings.Repeat("a", 200_000)}}}
 		endFirst, err := take(1, true, manyKeys)
 		if err != nil {
 			t.Fatal(err)

@@ -5,21 +5,21 @@ import (
 
 	"github.com/emersion/go-imap/v2"
 
-	"github.com/starling-mail/starling/imapserver/wire"
-	"github.com/starling-mail/starling/mailbox/uidset"
+	"github.com/starling-mail/starling/internal/format/imapwire"
+	"github.com/starling-mail/starling/internal/format/uidset"
 )
 
 // keysForBackend returns the keys with which the backend can do the whole search among candidates,
 // or nil. That saves loading the flags of all candidates.
-func (sr *searcher) keysForBackend(s *search, keys wire.SearchAnd, candidates imap.UIDSet) (forwarded wire.SearchAnd) {
+func (sr *searcher) keysForBackend(s *search, keys imapwire.SearchAnd, candidates imap.UIDSet) (forwarded imapwire.SearchAnd) {
 	if s.upstream == nil || !s.needsOnlyUIDs || !sr.client.loadsFlags() {
 		return nil
 	}
 	for _, key := range keys {
-		if _, isSet := key.(wire.SearchSet); isSet {
+		if _, isSet := key.(imapwire.SearchSet); isSet {
 			continue // it has chosen the candidates
 		}
-		if !wire.EveryKey(key, isKnownToBackend) {
+		if !imapwire.EveryKey(key, isKnownToBackend) {
 			return nil
 		}
 		forwarded = append(forwarded, key)
@@ -32,12 +32,12 @@ func (sr *searcher) keysForBackend(s *search, keys wire.SearchAnd, candidates im
 
 // isKnownToBackend reports whether a key means the same at the backend. Numbers and \Recent belong to
 // the client's session.
-func isKnownToBackend(key wire.SearchKey) bool {
+func isKnownToBackend(key imapwire.SearchKey) bool {
 	switch k := key.(type) {
-	case wire.SearchSet, wire.SearchModSeq:
+	case imapwire.SearchSet, imapwire.SearchModSeq:
 		return false
-	case wire.SearchFlag:
-		return imap.Flag(k) != wire.FlagRecent
+	case imapwire.SearchFlag:
+		return imap.Flag(k) != imapwire.FlagRecent
 	}
 	return true
 }
@@ -53,7 +53,7 @@ func (s *session) hasFlagsOf(uids imap.UIDSet) bool {
 }
 
 // findAtBackend lets the backend evaluate all keys.
-func (sr *searcher) findAtBackend(s *search, keys wire.SearchAnd, candidates imap.UIDSet) (found, error) {
+func (sr *searcher) findAtBackend(s *search, keys imapwire.SearchAnd, candidates imap.UIDSet) (found, error) {
 	var matches imap.UIDSet
 	err := whileConnected(sr.client, func(ctx context.Context) (err error) {
 		matches, err = s.upstream.Search(ctx, s.box, candidates, keys)

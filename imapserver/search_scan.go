@@ -10,12 +10,12 @@ import (
 
 	"github.com/emersion/go-imap/v2"
 
-	"github.com/starling-mail/starling/imapserver/wire"
+	"github.com/starling-mail/starling/internal/format/imapwire"
+	"github.com/starling-mail/starling/internal/format/message"
+	"github.com/starling-mail/starling/internal/format/uidset"
+	"github.com/starling-mail/starling/internal/mailstore"
+	"github.com/starling-mail/starling/internal/tracker"
 	"github.com/starling-mail/starling/mailbox"
-	"github.com/starling-mail/starling/mailbox/uidset"
-	"github.com/starling-mail/starling/mailstore"
-	"github.com/starling-mail/starling/message"
-	"github.com/starling-mail/starling/tracker"
 )
 
 // A search is the evaluation of the keys of one SEARCH in one mailbox, by one goroutine.
@@ -99,7 +99,7 @@ func (s *searchScope) pages(ctx context.Context, uids imap.UIDSet, fields mailst
 
 // narrow leaves out messages that cannot match, with the help of the index. After an error all
 // messages stay.
-func (s *searchScope) narrow(ctx context.Context, query wire.SearchKey, uids imap.UIDSet) (imap.UIDSet, error) {
+func (s *searchScope) narrow(ctx context.Context, query imapwire.SearchKey, uids imap.UIDSet) (imap.UIDSet, error) {
 	if !s.deadline.IsZero() {
 		// Wait for the index only a quarter of the time: if it does not answer, the rest is needed for
 		// reading messages.
@@ -119,7 +119,7 @@ func (s *searchScope) narrow(ctx context.Context, query wire.SearchKey, uids ima
 type ends struct{ first, last uint32 }
 
 // endsOf returns the ends that a SEARCH asks for, by PARTIAL, MIN and MAX.
-func endsOf(args *wire.Search) (e ends) {
+func endsOf(args *imapwire.Search) (e ends) {
 	o, p := &args.Return, args.Partial
 	if !args.Extended || args.Update || o.ReturnCount || p == nil && (o.ReturnAll || args.Relevancy) {
 		return ends{}
@@ -147,7 +147,7 @@ func (s *search) fromEnds(uids imap.UIDSet, find func(imap.UIDSet) (found, error
 	}
 	var back found
 	for n := uint64(16); len(uids) > 0; n *= 2 {
-		part, lacks := wire.Partial{Start: 1}, int64(s.ends.first)-int64(len(front.uids))
+		part, lacks := imapwire.Partial{Start: 1}, int64(s.ends.first)-int64(len(front.uids))
 		if lacks <= 0 {
 			part.FromLast, lacks = true, int64(s.ends.last)-int64(len(back.uids))
 		}
@@ -260,7 +260,7 @@ type scan struct {
 }
 
 // scan evaluates one stage of s with several goroutines.
-func (sr *searcher) scan(s *search, keys wire.SearchAnd, stage searchStage, uids imap.UIDSet) (result found, err error) {
+func (sr *searcher) scan(s *search, keys imapwire.SearchAnd, stage searchStage, uids imap.UIDSet) (result found, err error) {
 	x := scan{chunks: slices.Collect(uidset.Chunks(uids, pageSize))}
 	x.found = make([]found, len(x.chunks))
 	sr.current.progress.countBy(x.progress)

@@ -7,11 +7,11 @@ import (
 
 	"github.com/emersion/go-imap/v2"
 
-	"github.com/starling-mail/starling/imapserver/wire"
+	"github.com/starling-mail/starling/internal/format/imapwire"
+	"github.com/starling-mail/starling/internal/format/message"
+	"github.com/starling-mail/starling/internal/mailstore"
+	"github.com/starling-mail/starling/internal/tracker"
 	"github.com/starling-mail/starling/mailbox"
-	"github.com/starling-mail/starling/mailstore"
-	"github.com/starling-mail/starling/message"
-	"github.com/starling-mail/starling/tracker"
 )
 
 // maxHeader is how many bytes of a message's header are read to find fields in it. Later fields are
@@ -88,7 +88,7 @@ func (m *candidate) close() {
 
 // A hasText is a compiled key for an exact text.
 type hasText struct {
-	wire.SearchText
+	imapwire.SearchText
 	*message.Matcher
 
 	// attached has the messages whose attachments contain the text. Only the search index knows them.
@@ -118,8 +118,8 @@ func (x *hasText) match(m *candidate) (bool, error) {
 	if err != nil {
 		return false, err
 	}
-	if x.In != wire.InHeader {
-		ok, err := x.Matcher.Text(parsed, body, x.In == wire.InText)
+	if x.In != imapwire.InHeader {
+		ok, err := x.Matcher.Text(parsed, body, x.In == imapwire.InText)
 		if err != nil {
 			return false, unreadable(err)
 		}
@@ -161,25 +161,25 @@ func (x *hasText) inAttachments(m *candidate) bool {
 
 // A fuzzyText is a text key after FUZZY: it matches similar words, too (RFC 6203 §3).
 type fuzzyText struct {
-	wire.SearchText
+	imapwire.SearchText
 	*message.FuzzyMatcher
 	areas []message.Area
 	field []byte // the only header field that counts, in lower case; nil: all fields count
 }
 
-func newFuzzyText(k wire.SearchText) *fuzzyText {
+func newFuzzyText(k imapwire.SearchText) *fuzzyText {
 	x := &fuzzyText{SearchText: k, FuzzyMatcher: message.NewFuzzyMatcher(k.Text)}
 	switch {
 	case k.Envelope:
 		x.areas = []message.Area{message.InEnvelope}
-	case k.In == wire.InHeader:
+	case k.In == imapwire.InHeader:
 		x.areas = []message.Area{message.InHeader}
-	case k.In == wire.InBody:
+	case k.In == imapwire.InBody:
 		x.areas = []message.Area{message.InBody, message.InEmbedded}
 	default:
 		x.areas = []message.Area{message.InBody, message.InEmbedded, message.InPart, message.InHeader}
 	}
-	if k.In == wire.InHeader {
+	if k.In == imapwire.InHeader {
 		x.field = []byte(strings.ToLower(k.Field))
 	}
 	return x
@@ -223,7 +223,7 @@ func (x *fuzzyText) weight(p message.Piece) message.Weight {
 			return message.Weight{Relevance: 100}
 		}
 		return message.Weight{}
-	case p.Area == message.InBody && x.In == wire.InBody:
+	case p.Area == message.InBody && x.In == imapwire.InBody:
 		return message.Weight{Relevance: 90}
 	case p.Area == message.InBody:
 		return message.Weight{Relevance: 60}
@@ -244,10 +244,10 @@ func (m *candidate) relevancy() uint8 { return uint8(max(m.score/max(m.scores, 1
 
 // fuzzyIndexKey converts k into a key for an index, with only exact texts. The new key matches all
 // messages that k matches. The result is nil if k has no text that an index could find.
-func fuzzyIndexKey(k wire.SearchText) wire.SearchKey {
-	var and wire.SearchAnd
+func fuzzyIndexKey(k imapwire.SearchText) imapwire.SearchKey {
+	var and imapwire.SearchAnd
 	for _, pieces := range message.NewFuzzyMatcher(k.Text).Pieces() {
-		var or wire.SearchOr
+		var or imapwire.SearchOr
 		for _, piece := range pieces {
 			exact := k
 			exact.Text, exact.Fuzzy = piece, false

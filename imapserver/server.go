@@ -11,15 +11,15 @@ import (
 	"sync/atomic"
 	"time"
 
-	"github.com/starling-mail/starling/imapserver/park"
-	"github.com/starling-mail/starling/imapserver/stream"
+	"github.com/starling-mail/starling/imapserver/internal/sorting"
 	"github.com/starling-mail/starling/internal/base/lru"
-	"github.com/starling-mail/starling/internal/diagnosis/errorlog"
+	"github.com/starling-mail/starling/internal/format/message"
 	"github.com/starling-mail/starling/internal/frontend"
-	"github.com/starling-mail/starling/mailstore"
-	"github.com/starling-mail/starling/message"
-	"github.com/starling-mail/starling/seldom"
-	"github.com/starling-mail/starling/sorting"
+	"github.com/starling-mail/starling/internal/mailstore"
+	"github.com/starling-mail/starling/internal/network/clientconn"
+	"github.com/starling-mail/starling/internal/network/park"
+	"github.com/starling-mail/starling/internal/telemetry/errorlog"
+	"github.com/starling-mail/starling/internal/telemetry/loglimit"
 )
 
 // A Server serves IMAP clients. One process may run several Servers.
@@ -31,7 +31,7 @@ type Server struct {
 	frontend     *frontend.Frontend
 	counters     *counters
 	slow         slowCommands
-	logLimiter   seldom.Lines
+	logLimiter   loglimit.Lines
 	refusals     *errorlog.History
 	badCommands  badCommands
 	userChanges  *userChanges
@@ -48,7 +48,7 @@ type Server struct {
 	suspects     suspectSet
 	guests       guests // connections that have selected mailboxes of other users
 	followers    guests // connections that follow mailboxes by NOTIFY: new rights may concern them
-	deflate      *stream.Deflate
+	deflate      *clientconn.Deflate
 	sorted       sorting.Cache
 	sampled      sampleCache
 	sorting      sortQueue
@@ -69,7 +69,7 @@ const deflateLevel = 5
 
 // New creates a Server. Serve starts it, Shutdown releases its resources.
 func New(o Options) (*Server, error) {
-	deflate, err := stream.NewDeflate(deflateLevel)
+	deflate, err := clientconn.NewDeflate(deflateLevel)
 	if err != nil {
 		return nil, err
 	}
@@ -136,7 +136,7 @@ func (s *Server) Serve(ctx context.Context, ln net.Listener, lo ListenerOptions)
 		Protocol:    "imap",
 		ImplicitTLS: lo.ImplicitTLS,
 		ProxyFrom:   lo.ProxyFrom,
-		Open:        func(st *stream.Conn) frontend.Client { return s.open(st, &lo) },
+		Open:        func(st *clientconn.Conn) frontend.Client { return s.open(st, &lo) },
 	})
 }
 

@@ -3,10 +3,10 @@ package imapserver
 import (
 	"github.com/emersion/go-imap/v2"
 
-	"github.com/starling-mail/starling/imapserver/wire"
+	"github.com/starling-mail/starling/internal/format/imapwire"
+	"github.com/starling-mail/starling/internal/format/uidset"
+	"github.com/starling-mail/starling/internal/mailstore"
 	"github.com/starling-mail/starling/mailbox"
-	"github.com/starling-mail/starling/mailbox/uidset"
-	"github.com/starling-mail/starling/mailstore"
 )
 
 const (
@@ -38,36 +38,36 @@ func (sr *searcher) siftStored(uids imap.UIDSet, only mailstore.Filter) (imap.UI
 }
 
 // filter narrows f to messages that can match key.
-func (s *search) filter(key wire.SearchKey, f mailstore.Filter) mailstore.Filter {
+func (s *search) filter(key imapwire.SearchKey, f mailstore.Filter) mailstore.Filter {
 	const day, zones = 24 * 3600, 26 * 3600 // a date counts in the time zone of its message
 	switch k := key.(type) {
-	case wire.SearchAnd:
+	case imapwire.SearchAnd:
 		for _, part := range k {
 			f = s.filter(part, f)
 		}
-	case wire.SearchFlag:
+	case imapwire.SearchFlag:
 		f.With |= mailbox.SystemFlag(imap.Flag(k))
-	case wire.SearchNot:
-		if flag, ok := k.Key.(wire.SearchFlag); ok {
+	case imapwire.SearchNot:
+		if flag, ok := k.Key.(imapwire.SearchFlag); ok {
 			f.Without |= mailbox.SystemFlag(imap.Flag(flag))
 		}
-	case wire.SearchModSeq:
+	case imapwire.SearchModSeq:
 		f.ModSeq = mailbox.ModSeq(k.ModSeq)
-	case wire.SearchAge:
+	case imapwire.SearchAge:
 		if then := s.began.Unix() - int64(k.Seconds); k.Older {
 			f.Before = then + 1
 		} else {
 			f.Since = then
 		}
-	case wire.SearchDate:
+	case imapwire.SearchDate:
 		since, before := &f.Since, &f.Before
-		if k.Of == wire.DateSent {
+		if k.Of == imapwire.DateSent {
 			since, before = &f.SentSince, &f.SentBefore
 		}
-		if k.When != wire.Before {
+		if k.When != imapwire.Before {
 			*since = k.Date.Unix() - zones
 		}
-		if k.When != wire.Since {
+		if k.When != imapwire.Since {
 			*before = k.Date.Unix() + day + zones
 		}
 	}

@@ -3,9 +3,9 @@ package imapserver
 import (
 	"github.com/emersion/go-imap/v2"
 
-	"github.com/starling-mail/starling/imapserver/wire"
-	"github.com/starling-mail/starling/mailbox/uidset"
-	"github.com/starling-mail/starling/sorting"
+	"github.com/starling-mail/starling/imapserver/internal/sorting"
+	"github.com/starling-mail/starling/internal/format/imapwire"
+	"github.com/starling-mail/starling/internal/format/uidset"
 )
 
 // sort is SORT and UID SORT (RFC 5256 §3, RFC 5267 §3).
@@ -44,21 +44,21 @@ func (cmd searchCommands) sort() error {
 
 // sortKeys maps the sort keys of a client to those of the package sorting, which has none for
 // RELEVANCY.
-var sortKeys = map[wire.SortKey]sorting.Key{
-	wire.SortArrival:     sorting.Arrival,
-	wire.SortCc:          sorting.Cc,
-	wire.SortDate:        sorting.Sent,
-	wire.SortDisplayFrom: sorting.DisplayFrom,
-	wire.SortDisplayTo:   sorting.DisplayTo,
-	wire.SortFrom:        sorting.From,
-	wire.SortSize:        sorting.Size,
-	wire.SortSubject:     sorting.Subject,
-	wire.SortTo:          sorting.To,
+var sortKeys = map[imapwire.SortKey]sorting.Key{
+	imapwire.SortArrival:     sorting.Arrival,
+	imapwire.SortCc:          sorting.Cc,
+	imapwire.SortDate:        sorting.Sent,
+	imapwire.SortDisplayFrom: sorting.DisplayFrom,
+	imapwire.SortDisplayTo:   sorting.DisplayTo,
+	imapwire.SortFrom:        sorting.From,
+	imapwire.SortSize:        sorting.Size,
+	imapwire.SortSubject:     sorting.Subject,
+	imapwire.SortTo:          sorting.To,
 }
 
 // sortFound returns the messages of f in the requested order. It removes messages from f that were
 // expunged meanwhile.
-func (cmd searchCommands) sortFound(s *search, f *found, args *wire.Sort) (found, error) {
+func (cmd searchCommands) sortFound(s *search, f *found, args *imapwire.Sort) (found, error) {
 	end, err := cmd.sorter.takeSortMemory(s, len(f.uids))
 	if err != nil {
 		return found{}, err
@@ -86,7 +86,7 @@ func (cmd searchCommands) sortFound(s *search, f *found, args *wire.Sort) (found
 
 // order sorts the messages of f, and their relevancies. It removes messages from f that were expunged
 // meanwhile.
-func (so *sorter) order(s *search, f *found, criteria []wire.SortCriterion) (uids []imap.UID, relevancy []uint8, err error) {
+func (so *sorter) order(s *search, f *found, criteria []imapwire.SortCriterion) (uids []imap.UID, relevancy []uint8, err error) {
 	by, err := so.sortCriteria(s, f, criteria)
 	if err != nil || len(f.uids) == 0 {
 		return nil, nil, err
@@ -103,10 +103,10 @@ func (so *sorter) order(s *search, f *found, criteria []wire.SortCriterion) (uid
 
 // sortCriteria returns the criteria with the values of the messages of f. It removes messages from f
 // that were expunged meanwhile.
-func (so *sorter) sortCriteria(s *search, f *found, criteria []wire.SortCriterion) ([]sorting.Criterion, error) {
+func (so *sorter) sortCriteria(s *search, f *found, criteria []imapwire.SortCriterion) ([]sorting.Criterion, error) {
 	var keys []sorting.Key
 	for _, criterion := range criteria {
-		if criterion.Key != wire.SortRelevancy {
+		if criterion.Key != imapwire.SortRelevancy {
 			keys = append(keys, sortKeys[criterion.Key])
 		}
 	}
@@ -117,7 +117,7 @@ func (so *sorter) sortCriteria(s *search, f *found, criteria []wire.SortCriterio
 	by := make([]sorting.Criterion, len(criteria))
 	for i, criterion := range criteria {
 		by[i].Reverse = criterion.Reverse
-		if criterion.Key == wire.SortRelevancy {
+		if criterion.Key == imapwire.SortRelevancy {
 			for _, score := range f.relevancies() {
 				by[i].Numbers = append(by[i].Numbers, -int64(score)) // the highest score comes first (RFC 6203 §6)
 			}
@@ -191,7 +191,7 @@ func (so *sorter) threadFound(s *search, f *found, algorithm imap.ThreadAlgorith
 var threadKeys = map[imap.ThreadAlgorithm][]sorting.Key{
 	imap.ThreadOrderedSubject: {sorting.Sent, sorting.Subject},
 	imap.ThreadReferences:     {sorting.Sent, sorting.Subject, sorting.Ancestors},
-	wire.ThreadRefs:           {sorting.Sent, sorting.Arrival, sorting.Ancestors},
+	imapwire.ThreadRefs:       {sorting.Sent, sorting.Arrival, sorting.Ancestors},
 }
 
 // writeThreads writes a THREAD response. nums has the number of each message.

@@ -7,7 +7,7 @@ import (
 	"testing"
 
 	"github.com/starling-mail/starling/imapserver"
-	"github.com/starling-mail/starling/mailstore"
+	"github.com/starling-mail/starling/internal/mailstore"
 )
 
 // BenchmarkSort sorts and threads 100,000 messages. The first command for a mailbox reads the

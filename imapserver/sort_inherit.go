@@ -8,12 +8,12 @@ import (
 
 	"github.com/emersion/go-imap/v2"
 
-	"github.com/starling-mail/starling/imapserver/wire"
+	"github.com/starling-mail/starling/imapserver/internal/sorting"
 	"github.com/starling-mail/starling/internal/base/lru"
+	"github.com/starling-mail/starling/internal/format/imapwire"
+	"github.com/starling-mail/starling/internal/format/uidset"
+	"github.com/starling-mail/starling/internal/mailstore"
 	"github.com/starling-mail/starling/mailbox"
-	"github.com/starling-mail/starling/mailbox/uidset"
-	"github.com/starling-mail/starling/mailstore"
-	"github.com/starling-mail/starling/sorting"
 )
 
 // A backend that was restored from a copy gives the UIDs of lost messages to new ones, so each SELECT
@@ -83,7 +83,7 @@ func (m remoteMessages) inheritSortValues(so *sorter, table sorting.Mailbox) err
 		return nil
 	}
 	now := samples{table: table}
-	items := wire.FetchItems{InternalDate: true, Size: true, Sections: []wire.FetchSection{sortedHeader}}
+	items := imapwire.FetchItems{InternalDate: true, Size: true, Sections: []imapwire.FetchSection{sortedHeader}}
 	err := whileConnected(so.client, func(ctx context.Context) error {
 		now.digests = digestsOf(m.source.Fetch(ctx, so.session.box, so.session.sampledUIDs(&earlier), &items))
 		return nil

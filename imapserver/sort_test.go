@@ -12,10 +12,10 @@ import (
 	"github.com/emersion/go-imap/v2"
 
 	"github.com/starling-mail/starling/imapserver"
+	"github.com/starling-mail/starling/internal/mailstore"
+	"github.com/starling-mail/starling/internal/proxy/imapclient"
 	"github.com/starling-mail/starling/internal/testsupport/testwait"
 	"github.com/starling-mail/starling/mailbox"
-	"github.com/starling-mail/starling/mailstore"
-	"github.com/starling-mail/starling/mailstore/upstream/conn"
 )
 
 // sortCommands has all sort keys and thread algorithms.
@@ -47,16 +47,16 @@ func TestSortRemote(t *testing.T) {
 		draft.Discard()
 	}
 	addr := h.listen(imapserver.ListenerOptions{})
-	dialer := conn.Dialer{Addr: addr, Security: conn.Plain, Limits: conn.DefaultLimits(), Timeouts: conn.DefaultTimeouts()}
+	dialer := imapclient.Dialer{Addr: addr, Security: imapclient.Plain, Limits: imapclient.DefaultLimits(), Timeouts: imapclient.DefaultTimeouts()}
 	upstream, err := dialer.Dial(t.Context())
 	if err != nil {
 		t.Fatal(err)
 	}
 	defer upstream.Close()
-	if err := upstream.Login(t.Context(), conn.PasswordLogin("alice", "secret")); err != nil {
+	if err := upstream.Login(t.Context(), imapclient.PasswordLogin("alice", "secret")); err != nil {
 		t.Fatal(err)
 	}
-	if err := upstream.Do(t.Context(), &conn.Select{Mailbox: "INBOX", ReadOnly: true}); err != nil {
+	if err := upstream.Do(t.Context(), &imapclient.Select{Mailbox: "INBOX", ReadOnly: true}); err != nil {
 		t.Fatal(err)
 	}
 	proxy := &host{t: t, log: h.log, store: h.store, user: h.user, options: h.options}

@@ -12,12 +12,12 @@ import (
 	"github.com/emersion/go-imap/v2"
 	"github.com/rs/zerolog"
 
-	"github.com/starling-mail/starling/imapserver/wire"
+	"github.com/starling-mail/starling/imapserver/internal/sorting"
+	"github.com/starling-mail/starling/internal/format/imapwire"
+	"github.com/starling-mail/starling/internal/format/message"
+	"github.com/starling-mail/starling/internal/mailstore"
 	"github.com/starling-mail/starling/internal/proxy/contract"
 	"github.com/starling-mail/starling/mailbox"
-	"github.com/starling-mail/starling/mailstore"
-	"github.com/starling-mail/starling/message"
-	"github.com/starling-mail/starling/sorting"
 )
 
 // A sorter sorts and threads messages of the selected mailbox. It does not write the result.
@@ -205,7 +205,7 @@ func (r *sortReader) add(batch *sorting.Batch, m sorting.Message) error {
 var errSortMemory = no(imap.ResponseCodeLimit, "too many messages to be sorted at a time: add search keys")
 
 // sortedHeader requests the header fields by which messages are sorted and threaded.
-var sortedHeader = wire.FetchSection{FetchItemBodySection: imap.FetchItemBodySection{
+var sortedHeader = imapwire.FetchSection{FetchItemBodySection: imap.FetchItemBodySection{
 	Peek:         true,
 	Specifier:    imap.PartSpecifierHeader,
 	HeaderFields: []string{"DATE", "SUBJECT", "FROM", "TO", "CC", "MESSAGE-ID", "IN-REPLY-TO", "REFERENCES"},
@@ -215,12 +215,12 @@ var sortedHeader = wire.FetchSection{FetchItemBodySection: imap.FetchItemBodySec
 // for each message. So the messages of every backend can be sorted, and in the same order as those
 // in the store.
 func (so *sorter) remoteSortValues(from contract.Messages, uids imap.UIDSet, fields mailstore.Fields, add func(sorting.Message) error) error {
-	items := wire.FetchItems{InternalDate: fields&mailstore.FieldReceived != 0, Size: fields&mailstore.FieldSize != 0}
+	items := imapwire.FetchItems{InternalDate: fields&mailstore.FieldReceived != 0, Size: fields&mailstore.FieldSize != 0}
 	if fields == mailstore.FieldReceived {
 		items.Size = true // otherwise the answer would lack messages whose date is invalid
 	}
 	if fields&mailstore.FieldStructure != 0 {
-		items.Sections = []wire.FetchSection{sortedHeader}
+		items.Sections = []imapwire.FetchSection{sortedHeader}
 	}
 	r := remoteHeader{parser: message.NewParser(message.Limits{}), add: add, items: immutableItems(&items)}
 	return whileConnected(so.client, func(ctx context.Context) error {

@@ -3,9 +3,8 @@ package imapserver
 import (
 	"github.com/emersion/go-imap/v2"
 
-	"github.com/starling-mail/starling/internal/base/uidspan"
-	"github.com/starling-mail/starling/mailbox/uidset"
-	"github.com/starling-mail/starling/mailstore"
+	"github.com/starling-mail/starling/internal/format/uidset"
+	"github.com/starling-mail/starling/internal/mailstore"
 )
 
 // One command of a client should be one command at a backend. So it is not divided into small pages,
@@ -27,7 +26,7 @@ func (c *conn) spans(named imap.NumSet, uids imap.UIDSet) imap.UIDSet {
 	if !c.account.takesRanges || len(uids) < 2 {
 		return uids
 	}
-	return uidspan.Join(uids, uidset.Intersect(c.session.gapsAmong(uids), c.session.view.Ranges(named)))
+	return uidset.Join(uids, uidset.Intersect(c.session.gapsAmong(uids), c.session.view.Ranges(named)))
 }
 
 // gapsAmong returns the UIDs between the messages of uids for which the client counts no message.
@@ -35,7 +34,7 @@ func (s *session) gapsAmong(uids imap.UIDSet) imap.UIDSet {
 	if len(uids) < 2 {
 		return nil
 	}
-	cover := uidspan.Cover(uids)
+	cover := uidset.Cover(uids)
 	counted := s.view.ResolveUIDs(cover)
 	return uidset.Subtract(uidset.Subtract(cover, counted.UIDs), counted.Gone)
 }

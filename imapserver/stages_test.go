@@ -14,14 +14,14 @@ import (
 
 	"github.com/starling-mail/starling/eventbus"
 	"github.com/starling-mail/starling/imapserver"
-	"github.com/starling-mail/starling/imapserver/imaptest"
-	"github.com/starling-mail/starling/internal/diagnosis/stage"
 	"github.com/starling-mail/starling/internal/frontend"
+	"github.com/starling-mail/starling/internal/mailstore"
+	"github.com/starling-mail/starling/internal/mailstore/memory"
+	"github.com/starling-mail/starling/internal/telemetry/clientstage"
+	"github.com/starling-mail/starling/internal/testsupport/imaptest"
 	"github.com/starling-mail/starling/internal/testsupport/testwait"
+	"github.com/starling-mail/starling/internal/tracker"
 	"github.com/starling-mail/starling/mailbox"
-	"github.com/starling-mail/starling/mailstore"
-	"github.com/starling-mail/starling/mailstore/memory"
-	"github.com/starling-mail/starling/tracker"
 )
 
 // TestSilencesAreRecorded: only connections in IDLE or NOTIFY count, since many clients hang up
@@ -50,13 +50,13 @@ func TestSilencesAreRecorded(t *testing.T) {
 			c.Close()
 			synctest.Wait()
 
-			var got stage.Count
+			var got clientstage.Count
 			for _, count := range stages.Counts() {
-				if count.Stage == stage.Idle {
+				if count.Stage == clientstage.Idle {
 					got = count
 				}
 			}
-			if got.Attempts[stage.OK] != test.outlasted || got.Attempts[stage.Refused] != test.cut {
+			if got.Attempts[clientstage.OK] != test.outlasted || got.Attempts[clientstage.Refused] != test.cut {
 				t.Errorf("%+v: got %v", test, got.Attempts)
 			}
 		})
@@ -73,7 +73,7 @@ func (c heldCredential) Hold(h mailbox.CredentialHolder) { c.holders <- h }
 
 // TestLostLoginsAreRecorded: the clients only wait, and never try to log in again.
 func TestLostLoginsAreRecorded(t *testing.T) {
-	for kind, want := range map[mailbox.Kind]stage.Outcome{mailbox.NoPerm: stage.Refused, mailbox.Unavailable: stage.Failed} {
+	for kind, want := range map[mailbox.Kind]clientstage.Outcome{mailbox.NoPerm: clientstage.Refused, mailbox.Unavailable: clientstage.Failed} {
 		synctest.Test(t, func(t *testing.T) {
 			testwait.LimitBubble(t)
 			credential := heldCredential{holders: make(chan mailbox.CredentialHolder, 1)}
@@ -88,7 +88,7 @@ func TestLostLoginsAreRecorded(t *testing.T) {
 				synctest.Wait()
 			}
 			got := stages.Symptoms()
-			if len(got) != 1 || got[0].Stage != stage.Login || got[0].Outcome != want || len(got[0].Users) != 2 {
+			if len(got) != 1 || got[0].Stage != clientstage.Login || got[0].Outcome != want || len(got[0].Users) != 2 {
 				t.Errorf("%v: %+v", kind, got)
 			}
 			if refusals := server.RefusalsOf("alice"); len(refusals) != 1 || refusals[0].Status != "BYE" {
@@ -123,7 +123,7 @@ func TestReplacedInboxIsRecorded(t *testing.T) {
 				synctest.Wait()
 			}
 			got := stages.Symptoms()
-			if isSymptom != (len(got) == 1 && got[0].Stage == stage.Notification && len(got[0].Users) == 2) {
+			if isSymptom != (len(got) == 1 && got[0].Stage == clientstage.Notification && len(got[0].Users) == 2) {
 				t.Errorf("%s: %+v", name, got)
 			}
 		})
@@ -159,7 +159,7 @@ func TestLoginsWithoutTLSHaveARemedy(t *testing.T) {
 
 // serveRecorded starts a server with the users alice and bob, and returns its listener, its
 // Recorder and its store. Their logins rest on the credential, which may be nil.
-func serveRecorded(t *testing.T, credential mailbox.Credential) (*imaptest.Listener, *stage.Recorder, mailstore.Store, *imapserver.Server) {
+func serveRecorded(t *testing.T, credential mailbox.Credential) (*imaptest.Listener, *clientstage.Recorder, mailstore.Store, *imapserver.Server) {
 	bus := eventbus.New(eventbus.Options{Log: zerolog.Nop()})
 	store := memory.New(memory.Options{}).Open(memory.Node{Publish: bus.Publish})
 	for _, name := range []string{"alice", "bob"} {

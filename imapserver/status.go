@@ -5,14 +5,14 @@ import (
 
 	"github.com/emersion/go-imap/v2"
 
-	"github.com/starling-mail/starling/imapserver/wire"
+	"github.com/starling-mail/starling/internal/format/imapwire"
+	"github.com/starling-mail/starling/internal/mailstore"
 	"github.com/starling-mail/starling/mailbox"
-	"github.com/starling-mail/starling/mailstore"
 )
 
 // status is STATUS (RFC 9051 §6.3.11).
 func (c *conn) status() error {
-	args, ok, err := understood(c, "STATUS", (*wire.Decoder).Status, func(s *wire.Status) error {
+	args, ok, err := understood(c, "STATUS", (*imapwire.Decoder).Status, func(s *imapwire.Status) error {
 		return c.knowsStatus(&s.Items, s.MailboxID)
 	})
 	if !ok {
@@ -23,7 +23,7 @@ func (c *conn) status() error {
 }
 
 // respondToStatus continues STATUS with the results of the mailbox's lookup.
-func (c *conn) respondToStatus(args *wire.Status, info mailstore.Info, err error) error {
+func (c *conn) respondToStatus(args *imapwire.Status, info mailstore.Info, err error) error {
 	if args.Items.HighestModSeq {
 		c.useCondStore() // RFC 7162 §3.1.2
 	}

@@ -1,7 +1,7 @@
 package imapserver
 
 import (
-	"github.com/starling-mail/starling/internal/base/ending"
+	"github.com/starling-mail/starling/internal/frontend/ending"
 	"github.com/starling-mail/starling/mailbox"
 )
 

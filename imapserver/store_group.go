@@ -7,13 +7,13 @@ import (
 
 	"github.com/emersion/go-imap/v2"
 
-	"github.com/starling-mail/starling/internal/base/clientcommand"
+	"github.com/starling-mail/starling/internal/format/uidset"
+	"github.com/starling-mail/starling/internal/mailstore"
+	"github.com/starling-mail/starling/internal/mailstore/semantics"
+	"github.com/starling-mail/starling/internal/proxy/clientcommand"
 	"github.com/starling-mail/starling/internal/proxy/contract"
+	"github.com/starling-mail/starling/internal/tracker"
 	"github.com/starling-mail/starling/mailbox"
-	"github.com/starling-mail/starling/mailbox/uidset"
-	"github.com/starling-mail/starling/mailstore"
-	"github.com/starling-mail/starling/mailstore/rules"
-	"github.com/starling-mail/starling/tracker"
 )
 
 // A storeGroup has the flag updates that go to the store together: chunks of one STORE, or the commands of a
@@ -197,7 +197,7 @@ func (g *storeGroup) deriveFlags() {
 	for _, chunk := range g.chunks {
 		update := chunk.storer.update
 		for _, earlier := range appendRowsOf(nil, g.before, uidset.Subtract(chunk.stored, g.foreign)) {
-			row := tracker.FlagRow{UID: earlier.UID, Flags: rules.Apply(earlier.Flags, update.Op, update.Flags)}
+			row := tracker.FlagRow{UID: earlier.UID, Flags: semantics.Apply(earlier.Flags, update.Op, update.Flags)}
 			if g.changed.Contains(row.UID) {
 				row.ModSeq = g.modSeq
 			}

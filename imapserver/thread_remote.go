@@ -7,8 +7,7 @@ import (
 
 	"github.com/emersion/go-imap/v2"
 
-	"github.com/starling-mail/starling/internal/base/uidspan"
-	"github.com/starling-mail/starling/mailbox/uidset"
+	"github.com/starling-mail/starling/internal/format/uidset"
 )
 
 func (m remoteMessages) thread(so *sorter, uids []imap.UID, algorithm imap.ThreadAlgorithm) ([]byte, error) {
@@ -16,7 +15,7 @@ func (m remoteMessages) thread(so *sorter, uids []imap.UID, algorithm imap.Threa
 		return nil, nil
 	}
 	set := uidset.Of(uids...)
-	spans := uidspan.Join(set, so.session.gapsAmong(set))
+	spans := uidset.Join(set, so.session.gapsAmong(set))
 	var threads []byte
 	err := whileConnected(so.client, func(ctx context.Context) error {
 		threads = m.source.Thread(ctx, so.session.box, spans, algorithm)

@@ -8,7 +8,7 @@ import (
 	"time"
 
 	"github.com/starling-mail/starling/imapserver"
-	"github.com/starling-mail/starling/internal/base/ending"
+	"github.com/starling-mail/starling/internal/frontend/ending"
 )
 
 const thunderbirdID = `ID ("name" "Thunderbird" "version" "153.0")`

@@ -11,8 +11,8 @@ import (
 	"pgregory.net/rapid"
 
 	"github.com/starling-mail/starling/imapserver"
-	"github.com/starling-mail/starling/internal/diagnosis/tracing"
-	"github.com/starling-mail/starling/internal/diagnosis/tracing/tracingtest"
+	"github.com/starling-mail/starling/internal/telemetry/tracing"
+	"github.com/starling-mail/starling/internal/telemetry/tracing/tracingtest"
 	"github.com/starling-mail/starling/internal/testsupport/testwait"
 )
 

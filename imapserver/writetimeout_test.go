@@ -6,7 +6,7 @@ import (
 	"testing/synctest"
 	"time"
 
-	"github.com/starling-mail/starling/mailstore/memory"
+	"github.com/starling-mail/starling/internal/mailstore/memory"
 )
 
 func TestOnlyLoggedInReaderMayPause(t *testing.T) {

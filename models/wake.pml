@@ -1,4 +1,4 @@
-/* An idle connection is parked without a goroutine (imapserver/park). A goroutine that has news for its
+/* An idle connection is parked without a goroutine (internal/network/park). A goroutine that has news for its
  * client adds them and calls Wake. No news may stay unread while the connection is parked, and the
  * connection has one owner at most. With -DFAULT, Park forgets a Wake that came before it. */
 

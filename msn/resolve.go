@@ -5,7 +5,7 @@ import (
 
 	"github.com/emersion/go-imap/v2"
 
-	"github.com/starling-mail/starling/mailbox/uidset"
+	"github.com/starling-mail/starling/internal/format/uidset"
 )
 
 // A Selection is the messages that a command names. A command resolves its set once, at its start.

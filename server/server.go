@@ -5,12 +5,12 @@ import (
 	"fmt"
 	"os"
 
-	"github.com/starling-mail/starling/config"
 	"github.com/starling-mail/starling/eventbus"
-	"github.com/starling-mail/starling/internal/diagnosis/serverlog"
+	"github.com/starling-mail/starling/internal/admin/sievescripts"
+	"github.com/starling-mail/starling/internal/config"
 	"github.com/starling-mail/starling/internal/node"
 	"github.com/starling-mail/starling/internal/setup"
-	"github.com/starling-mail/starling/internal/sievescripts"
+	"github.com/starling-mail/starling/internal/telemetry/serverlog"
 	"github.com/starling-mail/starling/mailbox"
 )
 

@@ -13,10 +13,10 @@ import (
 
 	"github.com/emersion/go-imap/v2"
 
-	"github.com/starling-mail/starling/admin"
-	"github.com/starling-mail/starling/config"
 	"github.com/starling-mail/starling/e2e"
 	"github.com/starling-mail/starling/eventbus"
+	"github.com/starling-mail/starling/internal/admin"
+	"github.com/starling-mail/starling/internal/config"
 	"github.com/starling-mail/starling/internal/testsupport/testwait"
 	"github.com/starling-mail/starling/mailbox"
 )

@@ -9,7 +9,7 @@ import (
 	"sync/atomic"
 	"time"
 
-	"github.com/starling-mail/starling/bench/proc"
+	"github.com/starling-mail/starling/e2e/proc"
 )
 
 const (

@@ -10,7 +10,7 @@ import (
 	"syscall"
 	"time"
 
-	"github.com/starling-mail/starling/imapserver/stream"
+	"github.com/starling-mail/starling/internal/network/clientconn"
 )
 
 // target names the servers and the users to log in.
@@ -20,9 +20,9 @@ type target struct {
 	users   int
 	pass    string
 	tls     bool
-	x25519  bool            // TLS offers no other key exchange
-	deflate *stream.Deflate // nil: no COMPRESS
-	source  net.IP          // of connections to loopback addresses; nil: any
+	x25519  bool                // TLS offers no other key exchange
+	deflate *clientconn.Deflate // nil: no COMPRESS
+	source  net.IP              // of connections to loopback addresses; nil: any
 	timeout time.Duration
 }
 
@@ -96,19 +96,19 @@ func (t *target) open(i int, addr string) (*conn, error) {
 }
 
 // compress begins COMPRESS=DEFLATE (RFC 4978).
-func (c *conn) compress(d *stream.Deflate) error {
+func (c *conn) compress(d *clientconn.Deflate) error {
 	if err := c.cmd("COMPRESS DEFLATE", nil); err != nil {
 		return err
 	}
 	c.park()
-	c.nc = &deflated{Conn: c.nc, deflate: d, inflated: stream.NewInflater(c.nc)}
+	c.nc = &deflated{Conn: c.nc, deflate: d, inflated: clientconn.NewInflater(c.nc)}
 	return nil
 }
 
 // A deflated is a connection with compression.
 type deflated struct {
 	net.Conn
-	deflate  *stream.Deflate
+	deflate  *clientconn.Deflate
 	inflated io.Reader
 }
 

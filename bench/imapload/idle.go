@@ -3,7 +3,7 @@ package main
 import (
 	"time"
 
-	"github.com/starling-mail/starling/bench/proc"
+	"github.com/starling-mail/starling/e2e/proc"
 )
 
 // idler opens session i at addr, selects the mailbox and begins IDLE. An idle session needs no

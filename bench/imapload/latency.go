@@ -9,7 +9,7 @@ import (
 	"sync/atomic"
 	"time"
 
-	"github.com/starling-mail/starling/bench/proc"
+	"github.com/starling-mail/starling/e2e/proc"
 )
 
 // A notices is one measurement of latency. Operation i adds a message, or sets or clears \Flagged of

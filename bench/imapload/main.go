@@ -12,8 +12,8 @@ import (
 	"syscall"
 	"time"
 
-	"github.com/starling-mail/starling/bench/proc"
-	"github.com/starling-mail/starling/imapserver/stream"
+	"github.com/starling-mail/starling/e2e/proc"
+	"github.com/starling-mail/starling/internal/network/clientconn"
 )
 
 // runs maps each command to its function.
@@ -107,7 +107,7 @@ func parseOptions(cmd string, args []string) (*options, error) {
 	f.BoolVar(&o.tls, "tls", false, "TLS from the start (certificate not checked)")
 	f.BoolVar(&o.x25519, "x25519", false, "with -tls: offer only X25519, so that servers with and without ML-KEM do the same work")
 	f.BoolFunc("compress", "send COMPRESS DEFLATE after each login", func(string) (err error) {
-		o.deflate, err = stream.NewDeflate(1)
+		o.deflate, err = clientconn.NewDeflate(1)
 		return err
 	})
 	f.DurationVar(&o.timeout, "timeout", 5*time.Minute, "time allowed for each command")

@@ -5,7 +5,7 @@ import (
 	"net"
 	"time"
 
-	"github.com/starling-mail/starling/bench/proc"
+	"github.com/starling-mail/starling/e2e/proc"
 )
 
 // deviceMix has the devices of ten users, as their numbers of connections. A phone or tablet has one,

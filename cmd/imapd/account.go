@@ -6,9 +6,9 @@ import (
 
 	"github.com/spf13/cobra"
 
-	"github.com/starling-mail/starling/admin"
+	"github.com/starling-mail/starling/internal/admin"
 	"github.com/starling-mail/starling/internal/base/display"
-	"github.com/starling-mail/starling/mailstore"
+	"github.com/starling-mail/starling/internal/mailstore"
 )
 
 func (a *app) accountCommand() *cobra.Command {

@@ -6,8 +6,8 @@ import (
 
 	"github.com/spf13/cobra"
 
-	"github.com/starling-mail/starling/config"
 	"github.com/starling-mail/starling/internal/certificates"
+	"github.com/starling-mail/starling/internal/config"
 )
 
 func (a *app) copyCertificatesCommand() *cobra.Command {

@@ -10,16 +10,16 @@ import (
 
 	"github.com/spf13/cobra"
 
-	"github.com/starling-mail/starling/admin"
-	"github.com/starling-mail/starling/auth"
-	"github.com/starling-mail/starling/config"
-	"github.com/starling-mail/starling/internal/diagnosis/upstreamcheck"
+	"github.com/starling-mail/starling/internal/admin"
+	"github.com/starling-mail/starling/internal/auth"
+	"github.com/starling-mail/starling/internal/config"
 	"github.com/starling-mail/starling/internal/node"
-	"github.com/starling-mail/starling/internal/oauth/signin"
-	"github.com/starling-mail/starling/internal/oauth/tokenfile"
 	"github.com/starling-mail/starling/internal/proxy"
+	"github.com/starling-mail/starling/internal/proxy/imapclient"
+	"github.com/starling-mail/starling/internal/proxy/oauth/tokenfile"
+	"github.com/starling-mail/starling/internal/setup/signin"
+	"github.com/starling-mail/starling/internal/setup/upstreamcheck"
 	"github.com/starling-mail/starling/mailbox"
-	"github.com/starling-mail/starling/mailstore/upstream/conn"
 )
 
 // Exit codes of check-upstream, in addition to 0, exitUsage and exitFaults.
@@ -140,7 +140,7 @@ func (a *app) checkUpstream(ctx context.Context, f checkUpstreamFlags) error {
 	if e, ok := errors.AsType[*exitError](err); ok {
 		return e
 	}
-	if _, unreachable := errors.AsType[*conn.NetworkError](err); unreachable {
+	if _, unreachable := errors.AsType[*imapclient.NetworkError](err); unreachable {
 		return err // the provider of tokens
 	}
 	if err != nil {

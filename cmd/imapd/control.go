@@ -9,11 +9,11 @@ import (
 
 	"github.com/rs/zerolog"
 
-	"github.com/starling-mail/starling/admin"
-	"github.com/starling-mail/starling/config"
+	"github.com/starling-mail/starling/internal/admin"
 	"github.com/starling-mail/starling/internal/base/pause"
-	"github.com/starling-mail/starling/internal/diagnosis/serverlog"
+	"github.com/starling-mail/starling/internal/config"
 	"github.com/starling-mail/starling/internal/node"
+	"github.com/starling-mail/starling/internal/telemetry/serverlog"
 	"github.com/starling-mail/starling/mailbox"
 )
 

@@ -19,16 +19,16 @@ import (
 	"github.com/rs/zerolog"
 	"github.com/spf13/cobra"
 
-	"github.com/starling-mail/starling/admin"
 	"github.com/starling-mail/starling/cluster"
-	"github.com/starling-mail/starling/config"
+	"github.com/starling-mail/starling/internal/admin"
 	"github.com/starling-mail/starling/internal/base/display"
-	"github.com/starling-mail/starling/internal/base/hostport"
 	"github.com/starling-mail/starling/internal/base/pause"
 	"github.com/starling-mail/starling/internal/certificates"
-	"github.com/starling-mail/starling/internal/diagnosis/serverlog"
+	"github.com/starling-mail/starling/internal/config"
+	"github.com/starling-mail/starling/internal/network/hostport"
 	"github.com/starling-mail/starling/internal/node"
-	"github.com/starling-mail/starling/probe"
+	"github.com/starling-mail/starling/internal/status/probe"
+	"github.com/starling-mail/starling/internal/telemetry/serverlog"
 )
 
 // demoText is the introduction that a demonstration prints after its start.

@@ -4,8 +4,8 @@ import (
 	"fmt"
 	"path/filepath"
 
-	"github.com/starling-mail/starling/config"
-	"github.com/starling-mail/starling/internal/base/hostport"
+	"github.com/starling-mail/starling/internal/config"
+	"github.com/starling-mail/starling/internal/network/hostport"
 )
 
 const demoBackendHost = "127.0.0.10"

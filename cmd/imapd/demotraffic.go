@@ -9,8 +9,8 @@ import (
 	"sync"
 	"time"
 
-	"github.com/starling-mail/starling/config"
 	"github.com/starling-mail/starling/internal/base/pause"
+	"github.com/starling-mail/starling/internal/config"
 )
 
 // This file gives a demonstration some deliveries and waiting clients, for the console's overview.

@@ -11,10 +11,10 @@ import (
 
 	"github.com/spf13/cobra"
 
-	"github.com/starling-mail/starling/admin"
-	"github.com/starling-mail/starling/config"
+	"github.com/starling-mail/starling/internal/admin"
 	"github.com/starling-mail/starling/internal/base/display"
-	"github.com/starling-mail/starling/webhook"
+	"github.com/starling-mail/starling/internal/config"
+	"github.com/starling-mail/starling/internal/events/webhook"
 )
 
 func (a *app) eventsCommand() *cobra.Command {

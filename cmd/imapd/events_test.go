@@ -12,9 +12,9 @@ import (
 	"sync"
 	"testing"
 
-	"github.com/starling-mail/starling/admin"
-	"github.com/starling-mail/starling/config"
-	"github.com/starling-mail/starling/webhook"
+	"github.com/starling-mail/starling/internal/admin"
+	"github.com/starling-mail/starling/internal/config"
+	"github.com/starling-mail/starling/internal/events/webhook"
 )
 
 // TestWebhookKinds: package config has the same list of event kinds as package webhook.

@@ -8,9 +8,9 @@ import (
 
 	"github.com/spf13/cobra"
 
-	"github.com/starling-mail/starling/admin"
+	"github.com/starling-mail/starling/internal/admin"
 	"github.com/starling-mail/starling/internal/base/display"
-	"github.com/starling-mail/starling/transfer"
+	"github.com/starling-mail/starling/internal/transfer"
 )
 
 // journals is the directory below data_dir for the journals of imports.

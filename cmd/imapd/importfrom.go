@@ -17,13 +17,13 @@ import (
 
 	"github.com/spf13/cobra"
 
-	"github.com/starling-mail/starling/internal/base/cafile"
-	"github.com/starling-mail/starling/internal/migration/plan"
-	"github.com/starling-mail/starling/internal/oauth/tokenfile"
-	"github.com/starling-mail/starling/mailstore/upstream"
-	"github.com/starling-mail/starling/mailstore/upstream/conn"
-	"github.com/starling-mail/starling/transfer"
-	"github.com/starling-mail/starling/transfer/remote"
+	"github.com/starling-mail/starling/internal/admin/migrationplan"
+	"github.com/starling-mail/starling/internal/network/cafile"
+	"github.com/starling-mail/starling/internal/proxy/imapclient"
+	"github.com/starling-mail/starling/internal/proxy/oauth/tokenfile"
+	"github.com/starling-mail/starling/internal/proxy/upstream"
+	"github.com/starling-mail/starling/internal/transfer"
+	"github.com/starling-mail/starling/internal/transfer/imapimport"
 )
 
 // An importFrom has the flags of an import from another IMAP server.
@@ -41,7 +41,7 @@ type importFrom struct {
 	jobs         int
 	patience     time.Duration
 	exclude      []string
-	o            remote.Options
+	o            imapimport.Options
 }
 
 // importFromHelp is part of the help of import.
@@ -151,9 +151,9 @@ func (a *app) importFrom(args []string, f *importFrom) error {
 		importFrom:  f,
 		newProgress: a.newImportProgress,
 		folder:      filepath.Join(c.Server.DataDir, journals),
-		server:      &remote.Server{Dialer: dialer, Patience: f.patience, Pause: time.Second},
+		server:      &imapimport.Server{Dialer: dialer, Patience: f.patience, Pause: time.Second},
 	}
-	run.identity.folder = filepath.Join(c.Server.DataDir, plan.Folder)
+	run.identity.folder = filepath.Join(c.Server.DataDir, migrationplan.Folder)
 	run.o.Exclude = f.excluded
 	run.again, _ = f.cmd.Flags().GetBool("again")
 	users, err := a.importUsers(f, args)
@@ -171,8 +171,8 @@ func (a *app) importFrom(args []string, f *importFrom) error {
 }
 
 // importUsers returns the users to import. It asks for the password if necessary.
-func (a *app) importUsers(f *importFrom, args []string) ([]remote.User, error) {
-	users := []remote.User{}
+func (a *app) importUsers(f *importFrom, args []string) ([]imapimport.User, error) {
+	users := []imapimport.User{}
 	if f.tokenFile != "" {
 		var err error
 		if f.tokens, err = tokenfile.Open(f.tokenFile); err != nil {
@@ -190,7 +190,7 @@ func (a *app) importUsers(f *importFrom, args []string) ([]remote.User, error) {
 			return users, nil
 		}
 	} else {
-		users = append(users, remote.User{Here: args[0], There: cmp.Or(f.there, args[0])})
+		users = append(users, imapimport.User{Here: args[0], There: cmp.Or(f.there, args[0])})
 	}
 	if f.tokens != nil {
 		return users, nil
@@ -221,8 +221,8 @@ func (a *app) importPassword(f *importFrom) (string, error) {
 func (f *importFrom) shared() bool { return f.master.User != "" || f.tokenFile != "" }
 
 // account returns the account of a user on the old server.
-func (r *importRun) account(u remote.User) remote.Account {
-	a := remote.Account{Server: r.server, Options: r.o, Watch: transfer.Watcher{
+func (r *importRun) account(u imapimport.User) imapimport.Account {
+	a := imapimport.Account{Server: r.server, Options: r.o, Watch: transfer.Watcher{
 		Progress: func(_ string, size int64) { r.show.add(size) },
 		Warn:     func(text string) { r.show.warnOnce(u.Here, text) },
 	}}
@@ -232,7 +232,7 @@ func (r *importRun) account(u remote.User) remote.Account {
 	case r.master.User != "":
 		a.Auth = r.master.Auth(u.There)
 	default:
-		a.Auth = conn.Password(u.There, u.Password)
+		a.Auth = imapclient.Password(u.There, u.Password)
 	}
 	return a
 }
@@ -256,7 +256,7 @@ func (t *importTLS) flags(cmd *cobra.Command, prefix string) {
 }
 
 // dialer returns a Dialer for the server at a URL, which is the value of a flag.
-func (t *importTLS) dialer(flag, server string) (*conn.Dialer, error) {
+func (t *importTLS) dialer(flag, server string) (*imapclient.Dialer, error) {
 	if !strings.Contains(server, "://") {
 		server = "imaps://" + server
 	}
@@ -267,7 +267,7 @@ func (t *importTLS) dialer(flag, server string) (*conn.Dialer, error) {
 	if u.Hostname() == "" || strings.Trim(u.Path, "/") != "" || u.RawQuery != "" || u.User != nil {
 		return nil, fmt.Errorf("%s %s: the URL must be imaps://host or imaps://host:port, without user or path", flag, u.Redacted())
 	}
-	d := &conn.Dialer{Limits: conn.DefaultLimits(), Timeouts: conn.DefaultTimeouts()}
+	d := &imapclient.Dialer{Limits: imapclient.DefaultLimits(), Timeouts: imapclient.DefaultTimeouts()}
 	d.Limits.Memory = 256 << 20            // for the flags of a large mailbox
 	d.Timeouts.Response = 5 * time.Minute  // old servers read all messages for the first FETCH
 	d.Timeouts.Login = d.Timeouts.Response // old servers also delay logins
@@ -276,14 +276,14 @@ func (t *importTLS) dialer(flag, server string) (*conn.Dialer, error) {
 	switch u.Scheme {
 	case "imaps":
 	case "imap":
-		port, d.Security = "143", conn.StartTLS
+		port, d.Security = "143", imapclient.StartTLS
 		if t.plaintext || loopback(u.Hostname()) {
-			d.Security = conn.Plain
+			d.Security = imapclient.Plain
 		}
 	default:
 		return nil, fmt.Errorf("%s %s: the URL must begin with imaps:// or imap://", flag, server)
 	}
-	if t.plaintext && d.Security != conn.Plain {
+	if t.plaintext && d.Security != imapclient.Plain {
 		return nil, errors.New("--upstream-plaintext needs a URL with imap://")
 	}
 	d.Addr = net.JoinHostPort(u.Hostname(), cmp.Or(u.Port(), port))
@@ -310,7 +310,7 @@ func loopback(host string) bool {
 // importAdvice returns advice for an error, with the flag that may help. It returns "" if there is
 // none.
 func importAdvice(err error) string {
-	if conn.NeedsOAuth(err) {
+	if imapclient.NeedsOAuth(err) {
 		return "\nGive --token-file instead of a password; \"imapd oauth login USER --token-file FILE\" writes it"
 	}
 	if _, ok := errors.AsType[x509.UnknownAuthorityError](err); ok {
@@ -319,7 +319,7 @@ func importAdvice(err error) string {
 	if _, ok := errors.AsType[x509.HostnameError](err); ok {
 		return "\nIf this is the right server, give the name in its certificate with --upstream-name"
 	}
-	if errors.Is(err, conn.ErrNoStartTLS) {
+	if errors.Is(err, imapclient.ErrNoStartTLS) {
 		return "\nTry imaps://, or --upstream-plaintext if nobody can listen on the network"
 	}
 	return ""

@@ -4,8 +4,8 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/starling-mail/starling/mailstore/upstream/conn"
-	"github.com/starling-mail/starling/transfer/remote"
+	"github.com/starling-mail/starling/internal/proxy/imapclient"
+	"github.com/starling-mail/starling/internal/transfer/imapimport"
 )
 
 // TestImportFromURL checks that connections use TLS, except to this machine or on request.
@@ -14,16 +14,16 @@ func TestImportFromURL(t *testing.T) {
 		url       string
 		plaintext bool
 		addr      string
-		security  conn.Security
+		security  imapclient.Security
 		fault     string
 	}{
-		{url: "imaps://old.example.org", addr: "old.example.org:993", security: conn.TLS},
-		{url: "old.example.org:1993", addr: "old.example.org:1993", security: conn.TLS},
-		{url: "imaps://[::1]/", addr: "[::1]:993", security: conn.TLS},
-		{url: "imap://old.example.org", addr: "old.example.org:143", security: conn.StartTLS},
-		{url: "imap://old.example.org", plaintext: true, addr: "old.example.org:143", security: conn.Plain},
-		{url: "imap://127.0.0.2:1143", addr: "127.0.0.2:1143", security: conn.Plain},
-		{url: "imap://localhost", addr: "localhost:143", security: conn.Plain},
+		{url: "imaps://old.example.org", addr: "old.example.org:993", security: imapclient.TLS},
+		{url: "old.example.org:1993", addr: "old.example.org:1993", security: imapclient.TLS},
+		{url: "imaps://[::1]/", addr: "[::1]:993", security: imapclient.TLS},
+		{url: "imap://old.example.org", addr: "old.example.org:143", security: imapclient.StartTLS},
+		{url: "imap://old.example.org", plaintext: true, addr: "old.example.org:143", security: imapclient.Plain},
+		{url: "imap://127.0.0.2:1143", addr: "127.0.0.2:1143", security: imapclient.Plain},
+		{url: "imap://localhost", addr: "localhost:143", security: imapclient.Plain},
 		{url: "imaps://old.example.org", plaintext: true, fault: "--upstream-plaintext needs a URL with imap://"},
 		{url: "https://old.example.org", fault: "must begin with imaps:// or imap://"},
 		{url: "imaps://", fault: "must be imaps://host"},
@@ -46,7 +46,7 @@ func TestImportFromURL(t *testing.T) {
 
 // TestRightsOfOldUsers: users of the old server must not become users of other domains here.
 func TestRightsOfOldUsers(t *testing.T) {
-	r := &importRun{users: []remote.User{{Here: "a.l@example.org", There: "ada"}, {Here: "bob@example.net", There: "bob"}}}
+	r := &importRun{users: []imapimport.User{{Here: "a.l@example.org", There: "ada"}, {Here: "bob@example.net", There: "bob"}}}
 	for who, want := range map[string]string{
 		"ada": "a.l@example.org", "BOB": "bob@example.net", "cy": "cy@example.org", "cy@example.com": "cy@example.com", "anyone": "@example.org",
 		"-cy": "", "$team": "", "group:team": "", "": "",
@@ -55,7 +55,7 @@ func TestRightsOfOldUsers(t *testing.T) {
 			t.Errorf("%q stands for %q, want %q", who, got, want)
 		}
 	}
-	if got := r.nameHere(remote.User{Here: "ada"}, "cy"); got != "cy" {
+	if got := r.nameHere(imapimport.User{Here: "ada"}, "cy"); got != "cy" {
 		t.Errorf("without a domain: %q", got)
 	}
 }

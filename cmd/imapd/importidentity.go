@@ -7,7 +7,7 @@ import (
 	"sync/atomic"
 
 	"github.com/starling-mail/starling/internal/migration/identity"
-	"github.com/starling-mail/starling/transfer/remote"
+	"github.com/starling-mail/starling/internal/transfer/imapimport"
 )
 
 // importIdentity is the state of importRun.checkIdentity.
@@ -24,7 +24,7 @@ const maxUnproven = 3
 
 // checkIdentity returns an error if the master login for a user fails, or opens the master user's own
 // account. If it cannot tell, it only warns.
-func (r *importRun) checkIdentity(ctx context.Context, u remote.User) error {
+func (r *importRun) checkIdentity(ctx context.Context, u imapimport.User) error {
 	state := &r.identity
 	login := identity.Login{Server: r.server, Master: r.master, User: u.There}
 	if r.master.User == "" || state.Proved(state.folder, login) {

@@ -9,13 +9,13 @@ import (
 
 	"github.com/rs/zerolog"
 
-	"github.com/starling-mail/starling/auth"
+	"github.com/starling-mail/starling/e2e/upstreamtest"
 	"github.com/starling-mail/starling/eventbus"
+	"github.com/starling-mail/starling/internal/auth"
+	"github.com/starling-mail/starling/internal/mailstore/memory"
+	"github.com/starling-mail/starling/internal/proxy/upstream"
+	"github.com/starling-mail/starling/internal/transfer/imapimport"
 	"github.com/starling-mail/starling/mailbox"
-	"github.com/starling-mail/starling/mailstore/memory"
-	"github.com/starling-mail/starling/mailstore/upstream"
-	"github.com/starling-mail/starling/mailstore/upstream/upstreamtest"
-	"github.com/starling-mail/starling/transfer/remote"
 )
 
 // TestImportChecksIdentity: an import refuses only a login that is known to open the wrong account.
@@ -38,11 +38,11 @@ func TestImportChecksIdentity(t *testing.T) {
 			var out strings.Builder
 			r := &importRun{
 				importFrom: &importFrom{master: upstream.Master{User: "mover", Password: "secret"}},
-				server:     &remote.Server{Dialer: dialer},
+				server:     &imapimport.Server{Dialer: dialer},
 				show:       &importProgress{stderr: &out},
 			}
 			r.identity.folder = t.TempDir()
-			err = r.checkIdentity(t.Context(), remote.User{Here: c.user, There: c.user})
+			err = r.checkIdentity(t.Context(), imapimport.User{Here: c.user, There: c.user})
 			if (err == nil) != (c.refusal == "") || err != nil && !strings.Contains(err.Error(), c.refusal) {
 				t.Errorf("got %v, want the refusal %q", err, c.refusal)
 			}

@@ -7,7 +7,7 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/starling-mail/starling/admin"
+	"github.com/starling-mail/starling/internal/admin"
 )
 
 // TestSearchIndex: the server indexes new mail automatically, and SEARCH uses the index. It also

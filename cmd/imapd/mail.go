@@ -14,11 +14,11 @@ import (
 	"github.com/emersion/go-imap/v2"
 	"github.com/spf13/cobra"
 
-	"github.com/starling-mail/starling/admin"
-	"github.com/starling-mail/starling/config"
+	"github.com/starling-mail/starling/internal/admin"
 	"github.com/starling-mail/starling/internal/base/display"
+	"github.com/starling-mail/starling/internal/config"
+	"github.com/starling-mail/starling/internal/format/message"
 	"github.com/starling-mail/starling/mailbox"
-	"github.com/starling-mail/starling/message"
 )
 
 func (a *app) mailCommand() *cobra.Command {

@@ -5,7 +5,7 @@ import (
 	"testing"
 	"text/tabwriter"
 
-	"github.com/starling-mail/starling/admin"
+	"github.com/starling-mail/starling/internal/admin"
 )
 
 // TestMailCounts: a mailbox has one row, however many reports it needs.

@@ -22,9 +22,9 @@ import (
 	"github.com/spf13/cobra"
 	"github.com/spf13/pflag"
 
-	"github.com/starling-mail/starling/auth"
-	"github.com/starling-mail/starling/config"
+	"github.com/starling-mail/starling/internal/auth"
 	"github.com/starling-mail/starling/internal/base/usage"
+	"github.com/starling-mail/starling/internal/config"
 	"github.com/starling-mail/starling/internal/node"
 	"github.com/starling-mail/starling/internal/setup"
 )

@@ -14,9 +14,9 @@ import (
 	"github.com/spf13/cobra"
 	"golang.org/x/sync/errgroup"
 
+	"github.com/starling-mail/starling/internal/admin/migrationplan"
 	"github.com/starling-mail/starling/internal/base/display"
 	"github.com/starling-mail/starling/internal/migration"
-	"github.com/starling-mail/starling/internal/migration/plan"
 	"github.com/starling-mail/starling/internal/proxy/placement"
 )
 
@@ -97,7 +97,7 @@ func (f *migrateFlags) complete(a *app) (err error) {
 		return err
 	}
 	f.Imports = filepath.Join(f.Config.Server.DataDir, journals)
-	f.Records = filepath.Join(f.Config.Server.DataDir, plan.Folder)
+	f.Records = filepath.Join(f.Config.Server.DataDir, migrationplan.Folder)
 	f.Copy = strings.Fields(f.copy)
 	if len(f.Copy) > 0 {
 		if _, err := exec.LookPath(f.Copy[0]); err != nil {

@@ -12,12 +12,12 @@ import (
 
 	"github.com/spf13/cobra"
 
-	"github.com/starling-mail/starling/admin"
-	"github.com/starling-mail/starling/config"
+	"github.com/starling-mail/starling/internal/admin"
 	"github.com/starling-mail/starling/internal/base/display"
-	"github.com/starling-mail/starling/internal/oauth/signin"
-	"github.com/starling-mail/starling/internal/oauth/tokenfile"
+	"github.com/starling-mail/starling/internal/config"
+	"github.com/starling-mail/starling/internal/proxy/oauth/tokenfile"
 	"github.com/starling-mail/starling/internal/setup"
+	"github.com/starling-mail/starling/internal/setup/signin"
 )
 
 func (a *app) oauthCommand() *cobra.Command {

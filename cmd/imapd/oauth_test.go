@@ -13,9 +13,9 @@ import (
 	"sync"
 	"testing"
 
-	"github.com/starling-mail/starling/admin"
-	"github.com/starling-mail/starling/internal/oauth/signin"
-	"github.com/starling-mail/starling/internal/oauth/tokenfile"
+	"github.com/starling-mail/starling/internal/admin"
+	"github.com/starling-mail/starling/internal/proxy/oauth/tokenfile"
+	"github.com/starling-mail/starling/internal/setup/signin"
 )
 
 const oauthUser = "ada@example.org"

@@ -7,7 +7,7 @@ import (
 	"github.com/spf13/cobra"
 	"github.com/spf13/pflag"
 
-	"github.com/starling-mail/starling/internal/oauth/signin"
+	"github.com/starling-mail/starling/internal/setup/signin"
 )
 
 // addClientFlags adds the flags for f. Their help begins with prefix.

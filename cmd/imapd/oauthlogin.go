@@ -7,12 +7,12 @@ import (
 
 	"github.com/spf13/cobra"
 
-	"github.com/starling-mail/starling/admin"
+	"github.com/starling-mail/starling/internal/admin"
 	"github.com/starling-mail/starling/internal/base/display"
-	"github.com/starling-mail/starling/internal/base/hostport"
-	"github.com/starling-mail/starling/internal/diagnosis/upstreamcheck"
-	"github.com/starling-mail/starling/internal/oauth/oauthprovider"
-	"github.com/starling-mail/starling/internal/oauth/signin"
+	"github.com/starling-mail/starling/internal/network/hostport"
+	"github.com/starling-mail/starling/internal/proxy/oauth/oauthprovider"
+	"github.com/starling-mail/starling/internal/setup/signin"
+	"github.com/starling-mail/starling/internal/setup/upstreamcheck"
 )
 
 // oauthLoginFlags are the flags of imapd oauth login.

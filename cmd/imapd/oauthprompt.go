@@ -14,7 +14,7 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/starling-mail/starling/internal/base/display"
-	"github.com/starling-mail/starling/internal/oauth/signin"
+	"github.com/starling-mail/starling/internal/setup/signin"
 )
 
 // signInFlags choose how the user reaches the provider.

@@ -14,9 +14,9 @@ import (
 	"testing"
 	"time"
 
-	"github.com/starling-mail/starling/admin"
+	"github.com/starling-mail/starling/e2e/opensearchtest"
+	"github.com/starling-mail/starling/internal/admin"
 	"github.com/starling-mail/starling/mailbox"
-	"github.com/starling-mail/starling/search/opensearch/opensearchtest"
 )
 
 // TestOpenSearch: with an index in OpenSearch, SEARCH and "imapd index" use it. When OpenSearch is

@@ -3,8 +3,8 @@ package main
 import (
 	"github.com/spf13/cobra"
 
-	"github.com/starling-mail/starling/config"
-	"github.com/starling-mail/starling/internal/sizing"
+	"github.com/starling-mail/starling/internal/config"
+	"github.com/starling-mail/starling/internal/setup/sizing"
 )
 
 func (a *app) planCommand() *cobra.Command {

@@ -79,7 +79,7 @@ cluster = { enabled = true, name = "n1", gossip = %q, stream = %q }
 }
 
 // TestDrainOnStop: SIGTERM takes over a slow drain, serves clients during the delay, and then disconnects
-// them. TestBeforeStop in internal/frontend/drain checks the times.
+// them. TestBeforeStop in internal/admin/drain checks the times.
 func TestDrainOnStop(t *testing.T) {
 	t.Parallel()
 	for _, delay := range []string{"1h", "0s"} {

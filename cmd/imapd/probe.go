@@ -13,8 +13,8 @@ import (
 
 	"github.com/spf13/cobra"
 
-	"github.com/starling-mail/starling/internal/base/cafile"
-	"github.com/starling-mail/starling/probe"
+	"github.com/starling-mail/starling/internal/network/cafile"
+	"github.com/starling-mail/starling/internal/status/probe"
 )
 
 // Exit codes of probe, in addition to 0.

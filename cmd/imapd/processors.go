@@ -9,9 +9,9 @@ import (
 	"strings"
 	"time"
 
-	"github.com/starling-mail/starling/config"
 	"github.com/starling-mail/starling/internal/base/cputime"
 	"github.com/starling-mail/starling/internal/base/pause"
+	"github.com/starling-mail/starling/internal/config"
 )
 
 // addProcessor lets Go run one goroutine more than the machine has cores, unless the operator has

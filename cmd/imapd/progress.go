@@ -7,7 +7,7 @@ import (
 
 	"github.com/schollz/progressbar/v3"
 
-	"github.com/starling-mail/starling/transfer"
+	"github.com/starling-mail/starling/internal/transfer"
 )
 
 // progressEvery is the time between two lines of progress, if the output is no terminal.

@@ -16,12 +16,12 @@ import (
 	"github.com/emersion/go-imap/v2"
 	"github.com/spf13/cobra"
 
-	"github.com/starling-mail/starling/admin"
-	"github.com/starling-mail/starling/config"
-	"github.com/starling-mail/starling/internal/base/capability"
-	"github.com/starling-mail/starling/internal/diagnosis/upstreamcheck"
+	"github.com/starling-mail/starling/internal/admin"
+	"github.com/starling-mail/starling/internal/config"
+	"github.com/starling-mail/starling/internal/format/capability"
+	"github.com/starling-mail/starling/internal/proxy/upstream"
 	"github.com/starling-mail/starling/internal/setup"
-	"github.com/starling-mail/starling/mailstore/upstream"
+	"github.com/starling-mail/starling/internal/setup/upstreamcheck"
 )
 
 const modeUsage = "`mode` of the proxy: track interprets commands and adds extensions, relay passes bytes unchanged (default track)"

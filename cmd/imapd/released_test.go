@@ -13,12 +13,12 @@ import (
 	"github.com/spf13/cobra"
 	"github.com/spf13/pflag"
 
-	"github.com/starling-mail/starling/admin"
+	"github.com/starling-mail/starling/internal/admin"
+	"github.com/starling-mail/starling/internal/events/push"
+	"github.com/starling-mail/starling/internal/mailstore"
 	"github.com/starling-mail/starling/internal/migration"
-	"github.com/starling-mail/starling/internal/newmail/push"
-	"github.com/starling-mail/starling/internal/sizing"
+	"github.com/starling-mail/starling/internal/setup/sizing"
 	"github.com/starling-mail/starling/mailbox"
-	"github.com/starling-mail/starling/mailstore"
 )
 
 // TestReleasedInterface checks that the subcommands, flags and fields of JSON output of the

@@ -8,8 +8,8 @@ import (
 	"syscall"
 	"testing"
 
-	"github.com/starling-mail/starling/config"
 	"github.com/starling-mail/starling/internal/certificates"
+	"github.com/starling-mail/starling/internal/config"
 )
 
 func TestReload(t *testing.T) {

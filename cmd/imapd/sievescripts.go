@@ -6,10 +6,10 @@ import (
 	"slices"
 	"strings"
 
-	"github.com/starling-mail/starling/admin"
+	"github.com/starling-mail/starling/internal/admin"
+	"github.com/starling-mail/starling/internal/admin/sievescripts"
 	"github.com/starling-mail/starling/internal/node"
 	"github.com/starling-mail/starling/internal/setup"
-	"github.com/starling-mail/starling/internal/sievescripts"
 	"github.com/starling-mail/starling/mailbox"
 )
 

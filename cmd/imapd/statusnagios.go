@@ -7,7 +7,7 @@ import (
 	"strings"
 
 	"github.com/starling-mail/starling/internal/base/display"
-	"github.com/starling-mail/starling/internal/diagnosis/status"
+	"github.com/starling-mail/starling/internal/status"
 )
 
 // A nagiosState is the exit code of a Nagios plugin.

@@ -4,7 +4,7 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/starling-mail/starling/internal/diagnosis/status"
+	"github.com/starling-mail/starling/internal/status"
 )
 
 func TestNagiosStates(t *testing.T) {

@@ -12,8 +12,8 @@ import (
 
 	"github.com/spf13/cobra"
 
-	"github.com/starling-mail/starling/admin"
-	"github.com/starling-mail/starling/internal/diagnosis/tracing"
+	"github.com/starling-mail/starling/internal/admin"
+	"github.com/starling-mail/starling/internal/telemetry/tracing"
 )
 
 // defaultTraceDuration covers a client that checks for mail every five minutes, twice.

@@ -11,13 +11,13 @@ import (
 	"strings"
 
 	"github.com/starling-mail/starling/internal/base/display"
-	"github.com/starling-mail/starling/transfer/remote"
-	"github.com/starling-mail/starling/transfer/table"
+	"github.com/starling-mail/starling/internal/transfer/imapimport"
+	"github.com/starling-mail/starling/internal/transfer/table"
 )
 
 // A transferList is the file in --user-list of the commands import, migrate and upstream move.
 type transferList struct {
-	users       []remote.User
+	users       []imapimport.User
 	hasHeadings bool
 }
 
@@ -25,7 +25,7 @@ type transferList struct {
 var errEmptyList = errors.New("the list has no users")
 
 // readTransferList reads a list, and warns of the rows that it takes for a title. master is as for
-// remote.ReadUsers. consequence says in an error what has not happened.
+// imapimport.ReadUsers. consequence says in an error what has not happened.
 func (a *app) readTransferList(path string, master bool, consequence string) (list transferList, err error) {
 	file, err := os.Open(path)
 	if err != nil {
@@ -33,7 +33,7 @@ func (a *app) readTransferList(path string, master bool, consequence string) (li
 	}
 	defer file.Close()
 	var content bytes.Buffer // the file may be a pipe
-	list.users, err = remote.ReadUsers(io.TeeReader(file, &content), master)
+	list.users, err = imapimport.ReadUsers(io.TeeReader(file, &content), master)
 	if err != nil && strings.TrimSpace(content.String()) == "[]" {
 		return list, fmt.Errorf("%s: %w", path, errEmptyList)
 	}

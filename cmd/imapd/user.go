@@ -10,9 +10,9 @@ import (
 
 	"github.com/spf13/cobra"
 
-	"github.com/starling-mail/starling/admin"
-	"github.com/starling-mail/starling/auth"
-	"github.com/starling-mail/starling/internal/sievescripts"
+	"github.com/starling-mail/starling/internal/admin"
+	"github.com/starling-mail/starling/internal/admin/sievescripts"
+	"github.com/starling-mail/starling/internal/auth"
 )
 
 func (a *app) userCommand() *cobra.Command {

@@ -6,9 +6,9 @@ import (
 
 	"github.com/spf13/cobra"
 
-	"github.com/starling-mail/starling/admin"
-	"github.com/starling-mail/starling/internal/newmail/push"
-	"github.com/starling-mail/starling/internal/oauth/tokenfile"
+	"github.com/starling-mail/starling/internal/admin"
+	"github.com/starling-mail/starling/internal/events/push"
+	"github.com/starling-mail/starling/internal/proxy/oauth/tokenfile"
 )
 
 func (a *app) userDevice() *cobra.Command {

@@ -7,7 +7,7 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/starling-mail/starling/admin"
+	"github.com/starling-mail/starling/internal/admin"
 )
 
 // TestRecords: after a crash, an administrator can see who has deleted mail, and when a user last

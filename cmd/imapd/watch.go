@@ -15,13 +15,13 @@ import (
 	"github.com/emersion/go-imap/v2"
 	"github.com/spf13/cobra"
 
-	"github.com/starling-mail/starling/config"
 	"github.com/starling-mail/starling/internal/base/display"
-	"github.com/starling-mail/starling/internal/newmail/mailwatch"
-	"github.com/starling-mail/starling/internal/oauth/tokenfile"
+	"github.com/starling-mail/starling/internal/config"
+	"github.com/starling-mail/starling/internal/events/mailwatch"
+	"github.com/starling-mail/starling/internal/proxy/imapclient"
+	"github.com/starling-mail/starling/internal/proxy/oauth/tokenfile"
+	"github.com/starling-mail/starling/internal/proxy/upstream"
 	"github.com/starling-mail/starling/mailbox"
-	"github.com/starling-mail/starling/mailstore/upstream"
-	"github.com/starling-mail/starling/mailstore/upstream/conn"
 )
 
 // exitTimeout is the exit code if --timeout ends before --count is reached. It is that of timeout(1).
@@ -256,7 +256,7 @@ func watchingLine(mailboxes []string) string {
 }
 
 // A loginFunc returns the credentials for one login; see mailwatch.Single.Login.
-type loginFunc func(context.Context, imap.CapSet) (conn.Auth, error)
+type loginFunc func(context.Context, imap.CapSet) (imapclient.Auth, error)
 
 // asksForPassword reports whether a person types the password, which --timeout does not count.
 func (f *watchFlags) asksForPassword() bool {
@@ -312,7 +312,7 @@ func (w watchRunner) passwordLogin() (loginFunc, error) {
 	}
 	info, err := os.Stat(w.flags.server.passwordFile)
 	rereadable := err == nil && info.Mode().IsRegular() // not a pipe, as from <(pass show mail)
-	login := func(context.Context, imap.CapSet) (conn.Auth, error) {
+	login := func(context.Context, imap.CapSet) (imapclient.Auth, error) {
 		if rereadable {
 			// A file that is empty or missing is being replaced, so the last password stays.
 			changed, err := w.password()
@@ -320,7 +320,7 @@ func (w watchRunner) passwordLogin() (loginFunc, error) {
 				password = changed
 			}
 		}
-		return conn.Password(w.flags.user, password), nil
+		return imapclient.Password(w.flags.user, password), nil
 	}
 	return login, nil
 }

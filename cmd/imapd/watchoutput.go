@@ -14,8 +14,8 @@ import (
 	"github.com/starling-mail/starling/internal/base/backoff"
 	"github.com/starling-mail/starling/internal/base/display"
 	"github.com/starling-mail/starling/internal/base/pause"
-	"github.com/starling-mail/starling/internal/newmail"
-	"github.com/starling-mail/starling/webhook"
+	"github.com/starling-mail/starling/internal/events/newmail"
+	"github.com/starling-mail/starling/internal/events/webhook"
 )
 
 const (

@@ -6,7 +6,7 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/starling-mail/starling/internal/newmail"
+	"github.com/starling-mail/starling/internal/events/newmail"
 )
 
 func TestFailingMailBlocksUntilItIsGone(t *testing.T) {

@@ -5,7 +5,7 @@ import (
 	"testing"
 	"time"
 
-	"github.com/starling-mail/starling/admin"
+	"github.com/starling-mail/starling/internal/admin"
 )
 
 // TestUserReportIsText: no text of a client or server reaches the terminal as a control character.

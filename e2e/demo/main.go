@@ -19,7 +19,7 @@ import (
 	"time"
 
 	"github.com/starling-mail/starling/e2e/node"
-	"github.com/starling-mail/starling/mailstore/postgres/pgtest"
+	"github.com/starling-mail/starling/e2e/pgtest"
 )
 
 const (

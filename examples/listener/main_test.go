@@ -10,9 +10,9 @@ import (
 	"testing"
 	"time"
 
-	"github.com/starling-mail/starling/eventbus/durable"
+	"github.com/starling-mail/starling/internal/events/durable"
+	"github.com/starling-mail/starling/internal/events/webhook"
 	"github.com/starling-mail/starling/mailbox"
-	"github.com/starling-mail/starling/webhook"
 )
 
 // TestReceiver sends events as Starling does. A repeated event must be handled only once, unless an

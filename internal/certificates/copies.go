@@ -11,8 +11,8 @@ import (
 	"strings"
 	"syscall"
 
-	"github.com/starling-mail/starling/config"
 	"github.com/starling-mail/starling/internal/base/atomicfile"
+	"github.com/starling-mail/starling/internal/config"
 )
 
 // CopiesVariable is the environment variable that names the directory with copies of certificates and

@@ -8,8 +8,8 @@ import (
 	"testing"
 	"time"
 
-	"github.com/starling-mail/starling/config"
 	"github.com/starling-mail/starling/internal/base/filewatch"
+	"github.com/starling-mail/starling/internal/config"
 )
 
 func TestSelfSignedKeepsCertificate(t *testing.T) {

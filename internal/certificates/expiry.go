@@ -6,14 +6,14 @@ import (
 	"strings"
 	"time"
 
-	"github.com/starling-mail/starling/imapserver/stream"
-	"github.com/starling-mail/starling/internal/diagnosis/status"
+	"github.com/starling-mail/starling/internal/network/clientconn"
+	"github.com/starling-mail/starling/internal/status"
 )
 
 // neededCertificates are those whose expiry harms clients.
 type neededCertificates struct {
-	own     []stream.Validity // the listed ones, and the default
-	matches []stream.Validity // the others, by their expiry
+	own     []clientconn.Validity // the listed ones, and the default
+	matches []clientconn.Validity // the others, by their expiry
 }
 
 // findNeeded leaves out the matches that have a replacement for each of their names. certbot leaves such
@@ -37,7 +37,7 @@ func findNeeded(pairs []loadedPair) (needed neededCertificates) {
 		}
 		seen[p.Cert] = true
 	}
-	slices.SortStableFunc(needed.matches, func(a, b stream.Validity) int { return a.Until.Compare(b.Until) })
+	slices.SortStableFunc(needed.matches, func(a, b clientconn.Validity) int { return a.Until.Compare(b.Until) })
 	return needed
 }
 
@@ -60,9 +60,9 @@ func (p loadedPair) isReplaced(byName map[string][]*loadedPair) bool {
 
 // expiryGroups divide neededCertificates at one moment.
 type expiryGroups struct {
-	own               []stream.Validity
-	expiring, current []stream.Validity // valid matches, the earliest expiry first
-	expired           []stream.Validity // the latest expiry first: old ones belong to former customers
+	own               []clientconn.Validity
+	expiring, current []clientconn.Validity // valid matches, the earliest expiry first
+	expired           []clientconn.Validity // the latest expiry first: old ones belong to former customers
 }
 
 func groupByExpiry(needed neededCertificates, expiryWarning time.Duration, now time.Time) expiryGroups {
@@ -82,7 +82,7 @@ func groupByExpiry(needed neededCertificates, expiryWarning time.Duration, now t
 }
 
 // isDue reports whether a certificate should have been renewed by now.
-func isDue(v stream.Validity, expiryWarning time.Duration, now time.Time) bool {
+func isDue(v clientconn.Validity, expiryWarning time.Duration, now time.Time) bool {
 	return v.Until.Sub(now) <= v.Warning(expiryWarning)
 }
 
@@ -103,7 +103,7 @@ func (set *Set) Monitored(expiryWarning time.Duration, now time.Time) (list []st
 }
 
 // DescribeExpiry describes a certificate that has expired or expires soon.
-func DescribeExpiry(v stream.Validity, now time.Time) string {
+func DescribeExpiry(v clientconn.Validity, now time.Time) string {
 	day, left := v.Until.UTC().Format(time.DateOnly), v.Until.Sub(now)
 	switch {
 	case left <= 0:

@@ -8,7 +8,7 @@ import (
 	"fmt"
 	"strings"
 
-	"github.com/starling-mail/starling/config"
+	"github.com/starling-mail/starling/internal/config"
 )
 
 // pairFault replaces err, with which a certificate and its key were refused, by the cause that the

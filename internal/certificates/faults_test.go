@@ -15,9 +15,9 @@ import (
 	"testing"
 	"time"
 
-	"github.com/starling-mail/starling/config"
 	"github.com/starling-mail/starling/internal/base/filewatch"
 	"github.com/starling-mail/starling/internal/base/textfile"
+	"github.com/starling-mail/starling/internal/config"
 )
 
 // testChain returns the PEM blocks of a server's certificate, of the authority that has issued it,

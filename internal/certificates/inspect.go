@@ -8,8 +8,8 @@ import (
 	"os"
 	"syscall"
 
-	"github.com/starling-mail/starling/config"
 	"github.com/starling-mail/starling/internal/base/filewatch"
+	"github.com/starling-mail/starling/internal/config"
 )
 
 // maxHashedPairs is the largest number of pairs whose content each poll reads.

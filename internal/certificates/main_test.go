@@ -14,7 +14,7 @@ import (
 	"testing"
 	"time"
 
-	"github.com/starling-mail/starling/config"
+	"github.com/starling-mail/starling/internal/config"
 )
 
 // systemCA is the only CA that the system trusts in these tests.

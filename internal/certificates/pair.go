@@ -14,9 +14,9 @@ import (
 	"sync"
 	"syscall"
 
-	"github.com/starling-mail/starling/config"
-	"github.com/starling-mail/starling/imapserver/stream"
 	"github.com/starling-mail/starling/internal/base/textfile"
+	"github.com/starling-mail/starling/internal/config"
+	"github.com/starling-mail/starling/internal/network/clientconn"
 )
 
 // A loadedPair is a good version of a pair.
@@ -29,13 +29,13 @@ type loadedPair struct {
 	trusted      func() bool // by the system's CAs; likewise
 }
 
-func (p loadedPair) validity() stream.Validity {
-	return stream.Validity{File: p.Cert, From: p.certificate.Leaf.NotBefore, Until: p.certificate.Leaf.NotAfter}
+func (p loadedPair) validity() clientconn.Validity {
+	return clientconn.Validity{File: p.Cert, From: p.certificate.Leaf.NotBefore, Until: p.certificate.Leaf.NotAfter}
 }
 
-func (p loadedPair) forStream() stream.LoadedPair {
-	return stream.LoadedPair{
-		KeyPair:     stream.KeyPair(p.Certificate),
+func (p loadedPair) forStream() clientconn.LoadedPair {
+	return clientconn.LoadedPair{
+		KeyPair:     clientconn.KeyPair(p.Certificate),
 		Certificate: p.certificate,
 		// certbot leaves the old directory behind if the names of a certificate change.
 		Unordered: !p.isListed(),

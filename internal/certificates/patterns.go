@@ -10,7 +10,7 @@ import (
 	"strings"
 	"syscall"
 
-	"github.com/starling-mail/starling/config"
+	"github.com/starling-mail/starling/internal/config"
 )
 
 // A foundPair is an entry of tls.certificates, or a match of an entry that is a pattern.

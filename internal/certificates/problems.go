@@ -6,9 +6,9 @@ import (
 
 	"github.com/rs/zerolog"
 
-	"github.com/starling-mail/starling/config"
-	"github.com/starling-mail/starling/imapserver/stream"
-	"github.com/starling-mail/starling/internal/diagnosis/status"
+	"github.com/starling-mail/starling/internal/config"
+	"github.com/starling-mail/starling/internal/network/clientconn"
+	"github.com/starling-mail/starling/internal/status"
 )
 
 // maxReported limits the certificates in the log and the status, since a pattern may match thousands.
@@ -18,7 +18,7 @@ func firstReported[T any](list []T) []T { return list[:min(len(list), maxReporte
 
 // A Problem is a reason for which clients refuse a certificate, or will soon.
 type Problem struct {
-	stream.Validity
+	clientconn.Validity
 	Text string
 }
 

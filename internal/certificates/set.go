@@ -1,5 +1,5 @@
 // Package certificates finds, loads and checks the files of tls.certificates, copies them for the
-// service, and creates self-signed ones. Package stream chooses among them in each handshake.
+// service, and creates self-signed ones. Package clientconn chooses among them in each handshake.
 package certificates
 
 import (
@@ -10,14 +10,14 @@ import (
 	"slices"
 	"sync/atomic"
 
-	"github.com/starling-mail/starling/config"
-	"github.com/starling-mail/starling/imapserver/stream"
+	"github.com/starling-mail/starling/internal/config"
+	"github.com/starling-mail/starling/internal/network/clientconn"
 )
 
 // A Set has the server's certificates. A faulty pair affects no other one. A nil Set, as
 // without TLS, reports no problems. 5,000 pairs take about 32 MiB of memory.
 type Set struct {
-	*stream.Certificates
+	*clientconn.Certificates
 	state  atomic.Pointer[pairState]
 	config *config.Config // the last one with a default certificate; only Refresh uses it
 }
@@ -32,7 +32,7 @@ type pairState struct {
 	fatal      error // would prevent a start
 }
 
-func (state *pairState) forStream() (list []stream.LoadedPair) {
+func (state *pairState) forStream() (list []clientconn.LoadedPair) {
 	for _, p := range state.usable {
 		list = append(list, p.forStream())
 	}
@@ -103,7 +103,7 @@ func newSet(c *config.Config, state *pairState) (*Set, error) {
 	if state.fatal != nil {
 		return nil, state.fatal
 	}
-	set := &Set{Certificates: stream.NewCertificates(state.forStream()...), config: c}
+	set := &Set{Certificates: clientconn.NewCertificates(state.forStream()...), config: c}
 	set.state.Store(state)
 	set.SetMinVersion(minTLSVersion(c)) // AllowSuites applies it
 	err := set.AllowSuites(c.TLS.ExtraCiphers...)

@@ -11,14 +11,14 @@ import (
 	"sync"
 	"time"
 
-	"github.com/starling-mail/starling/imapserver/stream"
 	"github.com/starling-mail/starling/internal/base/backoff"
-	"github.com/starling-mail/starling/internal/base/ending"
 	"github.com/starling-mail/starling/internal/base/pause"
+	"github.com/starling-mail/starling/internal/frontend/ending"
+	"github.com/starling-mail/starling/internal/network/clientconn"
 )
 
 // A Conn is the connection of a client, after its PROXY header.
-type Conn = stream.Conn
+type Conn = clientconn.Conn
 
 // A Listener describes the connections of one address.
 type Listener struct {
@@ -76,7 +76,7 @@ func (f *Frontend) accept(ctx context.Context, ln net.Listener, l *Listener, ser
 
 	// The connections share their options until the limits change, to save memory.
 	var limits *Limits
-	var shared *stream.Options
+	var shared *clientconn.Options
 	for {
 		nc, err := f.next(ctx, ln, l.Protocol)
 		if err != nil && ctx.Err() != nil {
@@ -103,12 +103,12 @@ func (f *Frontend) accept(ctx context.Context, ln net.Listener, l *Listener, ser
 	}
 }
 
-func (f *Frontend) streamOptions(l *Listener, limits *Limits) *stream.Options {
+func (f *Frontend) streamOptions(l *Listener, limits *Limits) *clientconn.Options {
 	turns := f.set.handshakes
 	if f.set.Admission != nil {
 		turns = nil // it would not see the handshakes that wait there
 	}
-	return &stream.Options{
+	return &clientconn.Options{
 		Proxies:          l.ProxyFrom,
 		Turns:            turns,
 		WriteTimeout:     limits.WriteTimeout,
@@ -119,7 +119,7 @@ func (f *Frontend) streamOptions(l *Listener, limits *Limits) *stream.Options {
 }
 
 // handle admits and serves a connection that addArrival has counted.
-func (f *Frontend) handle(nc net.Conn, l *Listener, o *stream.Options, serving *sync.WaitGroup, serve func(Client)) {
+func (f *Frontend) handle(nc net.Conn, l *Listener, o *clientconn.Options, serving *sync.WaitGroup, serve func(Client)) {
 	defer f.open.Done()
 	defer f.closeAfterPanic(nc)
 	conn := f.readHeader(nc, l, o)
@@ -195,11 +195,11 @@ func (f *Frontend) next(ctx context.Context, ln net.Listener, protocol string) (
 
 // readHeader reads the PROXY header of a connection that addArrival has counted, if it must have one. It
 // returns nil if the connection is refused.
-func (f *Frontend) readHeader(nc net.Conn, l *Listener, o *stream.Options) *Conn {
+func (f *Frontend) readHeader(nc net.Conn, l *Listener, o *clientconn.Options) *Conn {
 	// The connection has no Client yet that Shutdown could send away.
 	stop := context.AfterFunc(f.closing, func() { nc.Close() })
 	began := time.Now()
-	conn, err := stream.Accept(nc, o)
+	conn, err := clientconn.Accept(nc, o)
 	stop()
 	f.recordHeader(l, AddressOf(nc), time.Since(began), err)
 	if err != nil {
@@ -211,8 +211,8 @@ func (f *Frontend) readHeader(nc net.Conn, l *Listener, o *stream.Options) *Conn
 }
 
 // directConn is readHeader for a listener without proxies.
-func directConn(nc net.Conn, o *stream.Options) *Conn {
-	conn, _ := stream.Accept(nc, o) // only a PROXY header can fail
+func directConn(nc net.Conn, o *clientconn.Options) *Conn {
+	conn, _ := clientconn.Accept(nc, o) // only a PROXY header can fail
 	return conn
 }
 

@@ -11,8 +11,8 @@ import (
 	"testing"
 	"time"
 
-	"github.com/starling-mail/starling/imapserver/stream"
-	"github.com/starling-mail/starling/internal/base/ending"
+	"github.com/starling-mail/starling/internal/frontend/ending"
+	"github.com/starling-mail/starling/internal/network/clientconn"
 	"github.com/starling-mail/starling/mailbox"
 )
 
@@ -74,7 +74,7 @@ func TestNobodyEntersAfterShutdown(t *testing.T) {
 		t.Error("a listener is added")
 	}
 	near, _ := net.Pipe()
-	conn, _ := stream.Accept(near, new(stream.Options))
+	conn, _ := clientconn.Accept(near, new(clientconn.Options))
 	if _, _, err := f.admit(conn, "imap", greeter(f).Open); err != Shutdown {
 		t.Errorf("a connection that was arriving: %v", err)
 	}

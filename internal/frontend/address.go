@@ -3,7 +3,7 @@ package frontend
 import (
 	"net/netip"
 
-	"github.com/starling-mail/starling/internal/diagnosis/stage"
+	"github.com/starling-mail/starling/internal/telemetry/clientstage"
 )
 
 // ChangeAddress counts c, a client of a public Frontend without a login, at another address. It calls
@@ -29,7 +29,7 @@ func (f *Frontend) changeAddress(c Client, to netip.Addr, apply func()) Reason {
 	if uc == nil {
 		return Yield // disconnect reads the address without the lock
 	}
-	countedThere := stage.AddressKey(c.Remote()) == stage.AddressKey(to)
+	countedThere := clientstage.AddressKey(c.Remote()) == clientstage.AddressKey(to)
 	if !countedThere && f.set.isFull(to) {
 		uc.recorded = true // by the caller
 		return AddressFull
@@ -41,11 +41,11 @@ func (f *Frontend) changeAddress(c Client, to netip.Addr, apply func()) Reason {
 
 // isFull reports whether an address has reached its limit of connections. The caller holds the lock.
 func (s *Set) isFull(remote netip.Addr) bool {
-	return s.perAddress > 0 && s.byAddress[stage.AddressKey(remote)] >= s.perAddress
+	return s.perAddress > 0 && s.byAddress[clientstage.AddressKey(remote)] >= s.perAddress
 }
 
 // moveAddress counts one connection at another address. The caller holds the lock.
 func (s *Set) moveAddress(from, to netip.Addr) {
-	decrement(s.byAddress, stage.AddressKey(from))
-	s.byAddress[stage.AddressKey(to)]++
+	decrement(s.byAddress, clientstage.AddressKey(from))
+	s.byAddress[clientstage.AddressKey(to)]++
 }

@@ -4,7 +4,7 @@ import (
 	"context"
 	"time"
 
-	"github.com/starling-mail/starling/internal/base/ending"
+	"github.com/starling-mail/starling/internal/frontend/ending"
 )
 
 // Drain sends the clients of all Frontends away, in groups of the given size with a pause between them, so

@@ -19,9 +19,9 @@ import (
 
 	"github.com/rs/zerolog"
 
-	"github.com/starling-mail/starling/internal/base/ending"
-	"github.com/starling-mail/starling/internal/diagnosis/stage"
-	"github.com/starling-mail/starling/seldom"
+	"github.com/starling-mail/starling/internal/frontend/ending"
+	"github.com/starling-mail/starling/internal/telemetry/clientstage"
+	"github.com/starling-mail/starling/internal/telemetry/loglimit"
 )
 
 // A Client is a connection that a Frontend has let in. Any goroutine may call its methods, except Serve.
@@ -91,7 +91,7 @@ type Options struct {
 	// Balancers are the addresses of known load balancers. It is a fault if they are turned away.
 	Balancers []netip.Prefix
 	// Stages, if set, replaces the Recorder of the Set.
-	Stages *stage.Recorder
+	Stages *clientstage.Recorder
 	Files  int // open files of each client, if Public
 	Limits Limits
 	// LimitKey and TrustedKey name the settings for Limits.Connections and Trusted, for operators.
@@ -113,7 +113,7 @@ type Frontend struct {
 	o      Options
 	set    *Set
 	limits atomic.Pointer[Limits]
-	lines  seldom.Lines
+	lines  loglimit.Lines
 
 	closing    context.Context // ends when Shutdown begins
 	beginClose context.CancelFunc
@@ -156,7 +156,7 @@ func New(set *Set, o Options) *Frontend {
 func (f *Frontend) Set() *Set { return f.set }
 
 // Stages returns the Frontend's Recorder.
-func (f *Frontend) Stages() *stage.Recorder { return cmp.Or(f.o.Stages, &f.set.Stages) }
+func (f *Frontend) Stages() *clientstage.Recorder { return cmp.Or(f.o.Stages, &f.set.Stages) }
 
 // SetLimits replaces the limits for later connections.
 func (f *Frontend) SetLimits(l Limits) { f.limits.Store(&l) }

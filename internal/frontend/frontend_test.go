@@ -13,14 +13,14 @@ import (
 	"testing"
 	"time"
 
-	"github.com/starling-mail/starling/imapserver/stream"
-	"github.com/starling-mail/starling/internal/base/ending"
+	"github.com/starling-mail/starling/internal/frontend/ending"
+	"github.com/starling-mail/starling/internal/network/clientconn"
 	"github.com/starling-mail/starling/mailbox"
 )
 
 // A testClient greets, and logs in as the user that the next line names.
 type testClient struct {
-	*stream.Conn
+	*clientconn.Conn
 	frontend *Frontend
 	leaving  atomic.Bool
 	work     ending.Work
@@ -95,11 +95,11 @@ func (c caller) logsIn(user, want string) caller {
 func serve(t *testing.T, set *Set, connections, files int) func(from string) caller {
 	f, ln := New(set, Options{Public: true, Files: files, Limits: Limits{Connections: connections}}), listen(t)
 	go f.Serve(context.Background(), ln, Listener{Protocol: "pop3", ProxyFrom: []netip.Prefix{netip.MustParsePrefix("127.0.0.1/32")},
-		Open: func(c *stream.Conn) Client { return &testClient{Conn: c, frontend: f} }})
+		Open: func(c *clientconn.Conn) Client { return &testClient{Conn: c, frontend: f} }})
 	t.Cleanup(func() { f.Shutdown(context.Background()) })
 	return func(from string) caller {
 		c := dial(t, ln)
-		if err := stream.WriteProxyHeader(c.Conn, netip.MustParseAddr(from)); err != nil {
+		if err := clientconn.WriteProxyHeader(c.Conn, netip.MustParseAddr(from)); err != nil {
 			t.Fatal(err)
 		}
 		return c

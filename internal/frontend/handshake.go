@@ -9,8 +9,8 @@ import (
 	"strings"
 	"time"
 
-	"github.com/starling-mail/starling/internal/base/admission"
-	"github.com/starling-mail/starling/internal/diagnosis/stage"
+	"github.com/starling-mail/starling/internal/frontend/admission"
+	"github.com/starling-mail/starling/internal/telemetry/clientstage"
 )
 
 // A handshakeFault is the field "reason" of the log line for a failed handshake. The filter for
@@ -40,18 +40,18 @@ const certificateRemedy = `Clients reject the certificate. Run "imapd check-conf
 // StartTLS is Conn.StartTLS for the connection of c. It records the result, and logs a failure.
 func (f *Frontend) StartTLS(ctx context.Context, protocol string, c Client, conn *Conn, config *tls.Config, unread int) error {
 	began := time.Now()
-	attempt := stage.Attempt{Protocol: protocol, Stage: stage.TLS, Address: c.Remote()}
+	attempt := clientstage.Attempt{Protocol: protocol, Stage: clientstage.TLS, Address: c.Remote()}
 	err := f.handshake(ctx, c, conn, config, unread)
 	took := time.Since(began)
 	if err == nil {
-		f.Stages().Record(attempt, took, stage.Result{})
+		f.Stages().Record(attempt, took, clientstage.Result{})
 		return nil
 	}
 
 	uc := f.markRecorded(c)
 	endedHere := uc == nil || f.closing.Err() != nil || errors.Is(err, net.ErrClosed) || context.Cause(ctx) == Drained
 	if endedHere || uc.input == 0 && isHangUp(err) && took < portCheckWithin {
-		f.Stages().Record(attempt, took, stage.Result{Outcome: stage.Aborted, Bulk: true})
+		f.Stages().Record(attempt, took, clientstage.Result{Outcome: clientstage.Aborted, Bulk: true})
 		return err
 	}
 	if isOverload(err) { // fail2ban must not blame the client
@@ -59,9 +59,9 @@ func (f *Frontend) StartTLS(ctx context.Context, protocol string, c Client, conn
 		return err
 	}
 	fault := faultOf(err)
-	result := stage.Result{Outcome: stage.Refused, Err: err}
+	result := clientstage.Result{Outcome: clientstage.Refused, Err: err}
 	if fault == certificateRejected {
-		result.Outcome = stage.Failed
+		result.Outcome = clientstage.Failed
 		result.Remedy = certificateRemedy
 	}
 	f.Stages().Record(attempt, took, result)

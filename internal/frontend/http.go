@@ -7,7 +7,7 @@ import (
 	"net/netip"
 	"time"
 
-	"github.com/starling-mail/starling/imapserver/stream"
+	"github.com/starling-mail/starling/internal/network/clientconn"
 )
 
 // HTTP puts a Frontend of its own before the listener of an http.Server.
@@ -91,8 +91,8 @@ func (l *httpListener) Accept() (net.Conn, error) {
 func (l *httpListener) admit(nc net.Conn) Client {
 	l.frontend.addArrival() // it cannot fail: this Frontend is never shut down
 	defer l.frontend.open.Done()
-	open := func(*stream.Conn) Client { return &httpConn{nc, l.frontend, l.protocol} }
-	return l.frontend.enter(directConn(nc, new(stream.Options)), &Listener{Protocol: l.protocol}, open)
+	open := func(*clientconn.Conn) Client { return &httpConn{nc, l.frontend, l.protocol} }
+	return l.frontend.enter(directConn(nc, new(clientconn.Options)), &Listener{Protocol: l.protocol}, open)
 }
 
 // An httpConn is served by net/http, and never drained.

@@ -5,10 +5,9 @@ import (
 	"errors"
 	"time"
 
-	"github.com/starling-mail/starling/internal/base/admission"
-	"github.com/starling-mail/starling/internal/base/departure"
-	"github.com/starling-mail/starling/internal/base/rawio"
-	"github.com/starling-mail/starling/internal/diagnosis/stage"
+	"github.com/starling-mail/starling/internal/frontend/admission"
+	"github.com/starling-mail/starling/internal/network/rawio"
+	"github.com/starling-mail/starling/internal/telemetry/clientstage"
 	"github.com/starling-mail/starling/mailbox"
 )
 
@@ -32,7 +31,7 @@ func (f *Frontend) CheckCredentials(ctx context.Context, c Client, conn *Conn, u
 func withDeparture(ctx context.Context, c Client, conn *Conn, unread int) context.Context {
 	// A script sends all its commands, closes its half of the connection, and waits for the answers.
 	mayBeScript := unread > 0
-	return departure.With(ctx, func() bool { return isLeaving(c) || !mayBeScript && conn.HungUp() })
+	return admission.WithClient(ctx, func() bool { return isLeaving(c) || !mayBeScript && conn.HungUp() })
 }
 
 // await is admission.Queue.Await, and logs refusals.
@@ -53,15 +52,15 @@ func (f *Frontend) logOverload(err error) {
 }
 
 func isOverload(err error) bool {
-	return errors.Is(err, admission.ErrOverloaded) || errors.Is(err, departure.ErrLeft)
+	return errors.Is(err, admission.ErrOverloaded) || errors.Is(err, admission.ErrLeft)
 }
 
 // overloadResult describes a handshake that has not begun, with an error for which isOverload is true.
-func overloadResult(err error) stage.Result {
-	if errors.Is(err, departure.ErrLeft) { // one impatient client is no outage
-		return stage.Result{Outcome: stage.Aborted, Bulk: true}
+func overloadResult(err error) clientstage.Result {
+	if errors.Is(err, admission.ErrLeft) { // one impatient client is no outage
+		return clientstage.Result{Outcome: clientstage.Aborted, Bulk: true}
 	}
-	return stage.Result{Outcome: stage.Blocked, Err: err, Remedy: "Give the node more CPU time, or add a node."}
+	return clientstage.Result{Outcome: clientstage.Blocked, Err: err, Remedy: "Give the node more CPU time, or add a node."}
 }
 
 // awaitHello waits for the client's first byte. A handshake that took its turn earlier would wait for the

@@ -11,9 +11,8 @@ import (
 	"testing/synctest"
 	"time"
 
-	"github.com/starling-mail/starling/imapserver/stream"
-	"github.com/starling-mail/starling/internal/base/admission"
-	"github.com/starling-mail/starling/internal/base/departure"
+	"github.com/starling-mail/starling/internal/frontend/admission"
+	"github.com/starling-mail/starling/internal/network/clientconn"
 	"github.com/starling-mail/starling/internal/testsupport/testwait"
 )
 
@@ -39,7 +38,7 @@ func connectedPair(t *testing.T) (*net.TCPConn, *Conn) {
 		t.Fatal(err)
 	}
 	t.Cleanup(func() { socket.Close() })
-	conn, err := stream.Accept(socket, &stream.Options{})
+	conn, err := clientconn.Accept(socket, &clientconn.Options{})
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -50,7 +49,7 @@ func TestScriptsHaveNotLeft(t *testing.T) {
 	peer, conn := connectedPair(t)
 	hasLeft := func(unread int) (left bool) {
 		New(nil, Options{}).CheckCredentials(t.Context(), stayingClient{}, conn, unread, func(ctx context.Context) error {
-			left = departure.Left(ctx, time.Now().Add(-departure.Grace))
+			left = admission.ClientLeft(ctx, time.Now().Add(-admission.DepartureGrace))
 			return nil
 		})
 		return left

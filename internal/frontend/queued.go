@@ -8,9 +8,9 @@ import (
 	"sync"
 	"time"
 
-	"github.com/starling-mail/starling/internal/base/admission"
-	"github.com/starling-mail/starling/internal/base/rawio"
-	"github.com/starling-mail/starling/internal/diagnosis/stage"
+	"github.com/starling-mail/starling/internal/frontend/admission"
+	"github.com/starling-mail/starling/internal/network/rawio"
+	"github.com/starling-mail/starling/internal/telemetry/clientstage"
 )
 
 // A queuedClient stands in for a client with implicit TLS until its handshake may begin. It counts towards
@@ -116,11 +116,11 @@ func (f *Frontend) inheritedTurn(c Client) (done func()) {
 func (q *queuedClient) drop(err error) {
 	f := q.frontend
 	f.logOverload(err)
-	result := stage.Result{Outcome: stage.Aborted, Bulk: true}
+	result := clientstage.Result{Outcome: clientstage.Aborted, Bulk: true}
 	if errors.Is(err, admission.ErrOverloaded) {
 		result = overloadResult(err)
 	}
-	f.Stages().Record(stage.Attempt{Protocol: q.listener.Protocol, Stage: stage.TLS, Address: q.Remote()}, time.Since(q.arrived), result)
+	f.Stages().Record(clientstage.Attempt{Protocol: q.listener.Protocol, Stage: clientstage.TLS, Address: q.Remote()}, time.Since(q.arrived), result)
 	q.conn.Close()
 	f.Exit(q)
 }

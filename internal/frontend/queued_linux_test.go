@@ -13,8 +13,8 @@ import (
 	"testing"
 	"time"
 
-	"github.com/starling-mail/starling/internal/base/admission"
-	"github.com/starling-mail/starling/internal/base/rawio"
+	"github.com/starling-mail/starling/internal/frontend/admission"
+	"github.com/starling-mail/starling/internal/network/rawio"
 	"github.com/starling-mail/starling/internal/testsupport/testwait"
 )
 

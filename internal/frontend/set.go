@@ -9,19 +9,19 @@ import (
 	"sync"
 	"sync/atomic"
 
-	"github.com/starling-mail/starling/imapserver/stream"
-	"github.com/starling-mail/starling/internal/base/admission"
 	"github.com/starling-mail/starling/internal/base/pause"
-	"github.com/starling-mail/starling/internal/diagnosis/stage"
+	"github.com/starling-mail/starling/internal/frontend/admission"
+	"github.com/starling-mail/starling/internal/network/clientconn"
+	"github.com/starling-mail/starling/internal/telemetry/clientstage"
 	"github.com/starling-mail/starling/mailbox"
 )
 
 // A Set has the Frontends of one node, and the limits that the clients of its public Frontends share. The zero
 // value limits only the input before the login.
 type Set struct {
-	handshakes stream.Turns
+	handshakes clientconn.Turns
 	Drains     atomic.Int32 // running calls of Drain
-	Stages     stage.Recorder
+	Stages     clientstage.Recorder
 	Admission  *admission.Queue                    // may be nil; set it before the first client
 	probes     atomic.Pointer[net.KeepAliveConfig] // see SetKeepAlive
 	grace      atomic.Int64                        // see SetGrace
@@ -46,7 +46,7 @@ func (s *Set) add(f *Frontend) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	if s.frontends == nil { // the first Frontend completes the zero Set
-		s.handshakes = make(stream.Turns, runtime.GOMAXPROCS(0))
+		s.handshakes = make(clientconn.Turns, runtime.GOMAXPROCS(0))
 		s.byAddress = map[netip.Addr]int{}
 		s.byUser = map[mailbox.AccountID]int{}
 		s.senders = map[mailbox.AccountID]int{}
@@ -101,7 +101,7 @@ func (f *Frontend) admit(conn *Conn, protocol string, open func(*Conn) Client) (
 		f.addUnauthenticated(c, conn, protocol)
 	}
 	if f.o.Public {
-		f.set.byAddress[stage.AddressKey(c.Remote())]++
+		f.set.byAddress[clientstage.AddressKey(c.Remote())]++
 	}
 	return c, yielded, nil
 }
@@ -258,7 +258,7 @@ func (f *Frontend) Exit(c Client) {
 	delete(f.yielding, c)
 	delete(f.set.sockets, c)
 	if f.o.Public {
-		decrement(f.set.byAddress, stage.AddressKey(c.Remote()))
+		decrement(f.set.byAddress, clientstage.AddressKey(c.Remote()))
 	}
 	pause.Wake(f.exited)
 	f.open.Done()

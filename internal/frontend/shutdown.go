@@ -8,8 +8,8 @@ import (
 	"time"
 
 	"github.com/starling-mail/starling/internal/base/defaults"
-	"github.com/starling-mail/starling/internal/base/ending"
 	"github.com/starling-mail/starling/internal/base/pause"
+	"github.com/starling-mail/starling/internal/frontend/ending"
 )
 
 // NoLimit is the limit of a shutdown that takes as long as the planned end of its clients.

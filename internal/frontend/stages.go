@@ -9,7 +9,7 @@ import (
 	"syscall"
 	"time"
 
-	"github.com/starling-mail/starling/internal/diagnosis/stage"
+	"github.com/starling-mail/starling/internal/telemetry/clientstage"
 )
 
 // This file records the stages before a client sends credentials.
@@ -61,51 +61,51 @@ func (f *Frontend) remedyFor(limit error) string {
 }
 
 // UserFullResult returns the result of a login that Frontend.Login has refused.
-func UserFullResult() stage.Result {
-	return stage.Result{Outcome: stage.Refused, Err: UserFull, Remedy: "Raise imap.max_per_user."}
+func UserFullResult() clientstage.Result {
+	return clientstage.Result{Outcome: clientstage.Refused, Err: UserFull, Remedy: "Raise imap.max_per_user."}
 }
 
 // recordAcceptError records that a listener cannot take connections.
 func (f *Frontend) recordAcceptError(protocol string, err error) {
-	result := stage.Result{Outcome: stage.Blocked, Err: err}
+	result := clientstage.Result{Outcome: clientstage.Blocked, Err: err}
 	if errors.Is(err, syscall.EMFILE) {
 		result.Remedy = filesRemedy
 	}
-	f.Stages().Record(stage.Attempt{Protocol: protocol, Stage: stage.Accept}, 0, result)
+	f.Stages().Record(clientstage.Attempt{Protocol: protocol, Stage: clientstage.Accept}, 0, result)
 }
 
 // recordAdmission records the result of admit.
 func (f *Frontend) recordAdmission(l *Listener, remote netip.Addr, err error) {
-	result := stage.Result{Err: err, Remedy: f.remedyFor(err)}
+	result := clientstage.Result{Err: err, Remedy: f.remedyFor(err)}
 	switch {
 	case err == nil:
 	case err == Shutdown, err == Drained:
-		result.Outcome = stage.Aborted
+		result.Outcome = clientstage.Aborted
 	case err == Untrusted:
 		result.Outcome = f.turnedAway(remote)
 		result.Remedy = "If this is your " + trustedPeer(l.Protocol) + ", add it to " + f.o.TrustedKey + ", and restart the node."
 	case err == AddressFull && !f.Stages().IsShared(remote):
-		result.Outcome = stage.Refused
+		result.Outcome = clientstage.Refused
 	default:
-		result.Outcome = stage.Blocked
+		result.Outcome = clientstage.Blocked
 	}
 	if key := f.keyOf(err); err != nil && err != errNoFiles && key != "" {
 		result.Err = fmt.Errorf("%w (%s)", err, key)
 	}
-	f.Stages().Record(stage.Attempt{Protocol: l.Protocol, Stage: stage.Accept, Address: remote}, 0, result)
+	f.Stages().Record(clientstage.Attempt{Protocol: l.Protocol, Stage: clientstage.Accept, Address: remote}, 0, result)
 }
 
 // turnedAway returns the outcome for a peer that the configuration does not provide for.
-func (f *Frontend) turnedAway(peer netip.Addr) stage.Outcome {
+func (f *Frontend) turnedAway(peer netip.Addr) clientstage.Outcome {
 	if isListed(f.o.Balancers, peer) {
-		return stage.Failed
+		return clientstage.Failed
 	}
-	return stage.Unlisted
+	return clientstage.Unlisted
 }
 
 // trustedPeer names the usual client of a listener that is not public.
 func trustedPeer(protocol string) string {
-	if protocol == stage.Admin {
+	if protocol == clientstage.Admin {
 		return "load balancer or Prometheus"
 	}
 	return "mail server"
@@ -118,13 +118,13 @@ func RecordRequest(nc net.Conn, known bool) {
 	if !ok {
 		return
 	}
-	var result stage.Result
+	var result clientstage.Result
 	if !known {
 		result.Outcome = c.frontend.turnedAway(c.Remote())
 		result.Err = errUnknownRequest
 		result.Remedy = `If this is your load balancer, configure it to check "GET /readyz".`
 	}
-	c.frontend.Stages().Record(stage.Attempt{Protocol: c.protocol, Stage: stage.Command, Address: c.Remote()}, 0, result)
+	c.frontend.Stages().Record(clientstage.Attempt{Protocol: c.protocol, Stage: clientstage.Command, Address: c.Remote()}, 0, result)
 }
 
 // recordHeader records the result of reading a PROXY header, if the peer must send one.
@@ -132,25 +132,25 @@ func (f *Frontend) recordHeader(l *Listener, peer netip.Addr, took time.Duration
 	if !isListed(l.ProxyFrom, peer) {
 		return
 	}
-	result := stage.Result{Err: err}
+	result := clientstage.Result{Err: err}
 	switch {
 	case err == nil:
 	case f.closing.Err() != nil, isHangUp(err) && took < portCheckWithin:
-		result.Outcome = stage.Aborted
+		result.Outcome = clientstage.Aborted
 	default:
-		result.Outcome = stage.Failed
+		result.Outcome = clientstage.Failed
 		result.Remedy = "Enable the PROXY protocol on this load balancer, or remove it from proxy_from in the [[listen]]."
 	}
-	f.Stages().Record(stage.Attempt{Protocol: l.Protocol, Stage: stage.ProxyHeader, Address: peer}, took, result)
+	f.Stages().Record(clientstage.Attempt{Protocol: l.Protocol, Stage: clientstage.ProxyHeader, Address: peer}, took, result)
 }
 
 func (f *Frontend) recordUnlistedProxy(l *Listener, peer, claimed netip.Addr) {
-	result := stage.Result{
-		Outcome: stage.Unlisted,
+	result := clientstage.Result{
+		Outcome: clientstage.Unlisted,
 		Err:     unlisted,
 		Remedy:  "If this is your load balancer, add it to proxy_from in the [[listen]]. For LMTP, disable the PROXY protocol.",
 	}
-	f.Stages().Record(stage.Attempt{Protocol: l.Protocol, Stage: stage.ProxyHeader, Address: peer, Claimed: claimed}, 0, result)
+	f.Stages().Record(clientstage.Attempt{Protocol: l.Protocol, Stage: clientstage.ProxyHeader, Address: peer, Claimed: claimed}, 0, result)
 }
 
 // recordYield records that a client has lost its place before its login.
@@ -158,8 +158,8 @@ func (f *Frontend) recordYield(uc *unauthenticatedClient) {
 	if !f.o.Public { // its clients need no login
 		return
 	}
-	result := stage.Result{
-		Outcome: stage.Refused,
+	result := clientstage.Result{
+		Outcome: clientstage.Refused,
 		Err:     fmt.Errorf("disconnected before the login: %w", uc.limit),
 		Remedy:  f.remedyFor(uc.limit),
 	}
@@ -172,11 +172,11 @@ func (f *Frontend) recordDeparture(uc *unauthenticatedClient) {
 	if uc == nil || uc.recorded || uc.input == 0 || f.draining || f.closing.Err() != nil {
 		return
 	}
-	f.Stages().Record(uc.loginAttempt(), time.Since(uc.arrived), stage.Result{Outcome: stage.Refused, Err: errLeft})
+	f.Stages().Record(uc.loginAttempt(), time.Since(uc.arrived), clientstage.Result{Outcome: clientstage.Refused, Err: errLeft})
 }
 
-func (uc *unauthenticatedClient) loginAttempt() stage.Attempt {
-	return stage.Attempt{Protocol: uc.protocol, Stage: stage.Login, Address: uc.client.Remote()}
+func (uc *unauthenticatedClient) loginAttempt() clientstage.Attempt {
+	return clientstage.Attempt{Protocol: uc.protocol, Stage: clientstage.Login, Address: uc.client.Remote()}
 }
 
 // isHangUp reports whether the client has closed the connection.

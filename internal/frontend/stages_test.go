@@ -13,12 +13,12 @@ import (
 	"github.com/rs/zerolog"
 
 	"github.com/starling-mail/starling/e2e/testhost"
-	"github.com/starling-mail/starling/internal/diagnosis/stage"
+	"github.com/starling-mail/starling/internal/telemetry/clientstage"
 	"github.com/starling-mail/starling/internal/testsupport/testwait"
 )
 
 // attempts returns how many attempts at a stage have had an outcome.
-func attempts(set *Set, at stage.Stage, outcome stage.Outcome) (n uint64) {
+func attempts(set *Set, at clientstage.Stage, outcome clientstage.Outcome) (n uint64) {
 	for _, c := range set.Stages.Counts() {
 		if c.Stage == at {
 			n += c.Attempts[outcome]
@@ -37,7 +37,7 @@ func TestLimitIsNamedByItsSource(t *testing.T) {
 		go f.Serve(context.Background(), ln, greeter(f))
 		dial(t, ln).reads("hello").logsIn("a", "true")
 		dial(t, ln).reads(string(Full) + "\r\n")
-		if got := set.Stages.Symptoms(); len(got) != 1 || got[0].Extent != stage.Many || !strings.Contains(got[0].Remedy, want) {
+		if got := set.Stages.Symptoms(); len(got) != 1 || got[0].Extent != clientstage.Many || !strings.Contains(got[0].Remedy, want) {
 			t.Errorf("%+v, want %s", got, want)
 		}
 		f.Shutdown(context.Background())
@@ -50,10 +50,10 @@ func TestLimitOfOneAddress(t *testing.T) {
 	set.SetLimits(1, 0)
 	connect := serve(t, set, 10, 1)
 	connect("192.0.2.1").reads("hello")
-	for user, want := range []stage.Extent{stage.Doubtful, stage.Many} {
+	for user, want := range []clientstage.Extent{clientstage.Doubtful, clientstage.Many} {
 		name := string(rune('a' + user))
-		login := stage.Attempt{Stage: stage.Login, Address: netip.MustParseAddr("192.0.2.1"), User: name}
-		set.Stages.Record(login, 0, stage.Result{User: name})
+		login := clientstage.Attempt{Stage: clientstage.Login, Address: netip.MustParseAddr("192.0.2.1"), User: name}
+		set.Stages.Record(login, 0, clientstage.Result{User: name})
 		connect("192.0.2.1").reads(string(AddressFull))
 		if got := set.Stages.Symptoms(); len(got) != 1 || got[0].Extent != want {
 			t.Errorf("%d users: %+v", user+1, got)
@@ -69,15 +69,15 @@ func TestProxyHeadersAreRecorded(t *testing.T) {
 	for _, test := range []struct {
 		err  error
 		slow bool
-		want stage.Outcome
-	}{{nil, false, stage.OK}, {io.EOF, false, stage.Aborted}, {io.EOF, true, stage.Failed}} {
+		want clientstage.Outcome
+	}{{nil, false, clientstage.OK}, {io.EOF, false, clientstage.Aborted}, {io.EOF, true, clientstage.Failed}} {
 		took := portCheckWithin - 1
 		if test.slow {
 			took = portCheckWithin
 		}
 		f.recordHeader(&l, netip.MustParseAddr("127.0.0.1"), took, test.err)
 		f.recordHeader(&l, netip.MustParseAddr("127.0.0.2"), took, test.err)
-		if n := attempts(set, stage.ProxyHeader, test.want); n != 1 {
+		if n := attempts(set, clientstage.ProxyHeader, test.want); n != 1 {
 			t.Errorf("%+v: %d attempts", test, n)
 		}
 	}
@@ -109,15 +109,15 @@ func TestHandshakesAreRecordedAndLogged(t *testing.T) {
 	}
 	for name, test := range map[string]struct {
 		client func(net.Conn)
-		want   stage.Outcome
+		want   clientstage.Outcome
 		reason string
 	}{
-		"success":     {handshake(&tls.Config{InsecureSkipVerify: true}), stage.OK, ""},
-		"port check":  {func(c net.Conn) { c.Close() }, stage.Aborted, ""},
-		"unknown CA":  {handshake(&tls.Config{ServerName: "localhost"}), stage.Failed, "certificate"},
-		"old version": {handshake(&tls.Config{ServerName: "localhost", MinVersion: tls.VersionTLS10, MaxVersion: tls.VersionTLS11}), stage.Refused, "version"},
-		"no TLS":      {func(c net.Conn) { io.WriteString(c, "USER ada\r\n") }, stage.Refused, "protocol"},
-		"broken off":  {func(c net.Conn) { c.Write([]byte{22}); c.Close() }, stage.Refused, "abandoned"},
+		"success":     {handshake(&tls.Config{InsecureSkipVerify: true}), clientstage.OK, ""},
+		"port check":  {func(c net.Conn) { c.Close() }, clientstage.Aborted, ""},
+		"unknown CA":  {handshake(&tls.Config{ServerName: "localhost"}), clientstage.Failed, "certificate"},
+		"old version": {handshake(&tls.Config{ServerName: "localhost", MinVersion: tls.VersionTLS10, MaxVersion: tls.VersionTLS11}), clientstage.Refused, "version"},
+		"no TLS":      {func(c net.Conn) { io.WriteString(c, "USER ada\r\n") }, clientstage.Refused, "protocol"},
+		"broken off":  {func(c net.Conn) { c.Write([]byte{22}); c.Close() }, clientstage.Refused, "abandoned"},
 	} {
 		var log strings.Builder
 		f := New(nil, Options{Public: true, Limits: Limits{Connections: 10}, Log: zerolog.New(&log)})
@@ -126,7 +126,7 @@ func TestHandshakesAreRecordedAndLogged(t *testing.T) {
 		open := func(c *Conn) Client { return tlsClient{&testClient{Conn: c, frontend: f}, config} }
 		go f.Serve(context.Background(), ln, Listener{Protocol: "pop3", Open: open})
 		test.client(dial(t, ln).Conn)
-		testwait.Until(t, name, func() bool { return attempts(f.set, stage.TLS, test.want) == 1 })
+		testwait.Until(t, name, func() bool { return attempts(f.set, clientstage.TLS, test.want) == 1 })
 		f.Shutdown(context.Background())
 		wantLine := `"remote":"127.0.0.1","reason":"` + test.reason + `","protocol":"pop3"`
 		if strings.Contains(log.String(), wantLine) != (test.reason != "") {
@@ -146,7 +146,7 @@ func TestDepartureWithoutLogin(t *testing.T) {
 		c.Conn.Close()
 	}
 	testwait.Until(t, "both have gone", func() bool { return f.Stats().Open == 0 })
-	if n := attempts(f.set, stage.Login, stage.Refused); n != 1 {
+	if n := attempts(f.set, clientstage.Login, clientstage.Refused); n != 1 {
 		t.Errorf("%d refused logins", n)
 	}
 }

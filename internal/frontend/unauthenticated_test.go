@@ -6,7 +6,7 @@ import (
 	"net"
 	"testing"
 
-	"github.com/starling-mail/starling/imapserver/stream"
+	"github.com/starling-mail/starling/internal/network/clientconn"
 	"github.com/starling-mail/starling/mailbox"
 )
 
@@ -27,7 +27,7 @@ func admitPipe(t *testing.T, f *Frontend) *pipeClient {
 		return &pipeClient{testClient: &testClient{Conn: conn, frontend: f}, far: far}
 	}
 	f.addArrival()
-	return f.enter(directConn(near, new(stream.Options)), new(Listener), open).(*pipeClient)
+	return f.enter(directConn(near, new(clientconn.Options)), new(Listener), open).(*pipeClient)
 }
 
 // sends makes the server read n bytes from the client.

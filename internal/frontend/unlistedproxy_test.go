@@ -7,7 +7,7 @@ import (
 
 	"github.com/rs/zerolog"
 
-	"github.com/starling-mail/starling/imapserver/stream"
+	"github.com/starling-mail/starling/internal/network/clientconn"
 )
 
 // TestUnlistedProxyIsLogged: once for an address, and with the setting only where there is one.
@@ -25,7 +25,7 @@ func TestUnlistedProxyIsLogged(t *testing.T) {
 				t.Fatal(err)
 			}
 			defer nc.Close()
-			c, err := stream.Accept(nc, f.streamOptions(&Listener{Protocol: "pop3"}, new(Limits)))
+			c, err := clientconn.Accept(nc, f.streamOptions(&Listener{Protocol: "pop3"}, new(Limits)))
 			if err != nil {
 				t.Fatal(err)
 			}
@@ -58,7 +58,7 @@ func TestUnlistedProxyDefersMail(t *testing.T) {
 		if err != nil {
 			t.Fatal(err)
 		}
-		c, err := stream.Accept(nc, f.streamOptions(&Listener{Protocol: protocol}, new(Limits)))
+		c, err := clientconn.Accept(nc, f.streamOptions(&Listener{Protocol: protocol}, new(Limits)))
 		if err != nil {
 			t.Fatal(err)
 		}

@@ -11,13 +11,13 @@ import (
 
 	"github.com/emersion/go-imap/v2"
 
-	"github.com/starling-mail/starling/internal/base/spool"
+	"github.com/starling-mail/starling/internal/format/uidset"
+	"github.com/starling-mail/starling/internal/mailstore"
+	"github.com/starling-mail/starling/internal/mailstore/spool"
+	"github.com/starling-mail/starling/internal/proxy/imapclient"
+	"github.com/starling-mail/starling/internal/transfer"
+	"github.com/starling-mail/starling/internal/transfer/imapimport"
 	"github.com/starling-mail/starling/mailbox"
-	"github.com/starling-mail/starling/mailbox/uidset"
-	"github.com/starling-mail/starling/mailstore"
-	"github.com/starling-mail/starling/mailstore/upstream/conn"
-	"github.com/starling-mail/starling/transfer"
-	"github.com/starling-mail/starling/transfer/remote"
 )
 
 // A messageRef identifies a message of an inventory.
@@ -28,11 +28,11 @@ type messageRef struct {
 	fingerprint
 }
 
-func refOf(b remote.Mailbox, m remote.Message) messageRef {
+func refOf(b imapimport.Mailbox, m imapimport.Message) messageRef {
 	return messageRef{b.Name, b.UIDValidity, m.UID, fingerprintOf(m)}
 }
 
-func refsOf(boxes ...remote.Mailbox) (list []messageRef) {
+func refsOf(boxes ...imapimport.Mailbox) (list []messageRef) {
 	for _, b := range boxes {
 		for _, m := range b.Messages {
 			list = append(list, refOf(b, m))
@@ -98,10 +98,10 @@ func (a *account) read(ctx context.Context, list []messageRef, part section, f t
 }
 
 // readFromMailbox is read for messages of one mailbox on a backend.
-func readFromMailbox(ctx context.Context, c *conn.Conn, list []messageRef, part section, f textReader) error {
-	selected := conn.Select{Mailbox: list[0].mailbox, ReadOnly: true}
+func readFromMailbox(ctx context.Context, c *imapclient.Conn, list []messageRef, part section, f textReader) error {
+	selected := imapclient.Select{Mailbox: list[0].mailbox, ReadOnly: true}
 	err := c.Do(ctx, &selected)
-	if conn.VerdictOf(err).Kind == mailbox.NonExistent || err == nil && selected.UIDValidity != list[0].uidValidity {
+	if imapclient.VerdictOf(err).Kind == mailbox.NonExistent || err == nil && selected.UIDValidity != list[0].uidValidity {
 		return nil
 	}
 	if err != nil {
@@ -115,7 +115,7 @@ func readFromMailbox(ctx context.Context, c *conn.Conn, list []messageRef, part 
 	}
 	slices.Sort(uids)
 	for some := range uidset.Chunks(imap.UIDSetNum(uids...), mailstore.ChunkSize) {
-		responses := c.Fetch(ctx, conn.Fetch{UIDs: some, Items: "UID BODY.PEEK[" + string(part) + "]"})
+		responses := c.Fetch(ctx, imapclient.Fetch{UIDs: some, Items: "UID BODY.PEEK[" + string(part) + "]"})
 		for responses.Next() {
 			if err := readResponse(responses, wanted, f); err != nil {
 				return err
@@ -129,7 +129,7 @@ func readFromMailbox(ctx context.Context, c *conn.Conn, list []messageRef, part 
 }
 
 // readResponse passes the text in one FETCH response to f. A server may send the text before the UID.
-func readResponse(responses *conn.Messages, wanted map[imap.UID]messageRef, f textReader) error {
+func readResponse(responses *imapclient.Messages, wanted map[imap.UID]messageRef, f textReader) error {
 	var text spool.Spool
 	defer text.Close()
 	var uid imap.UID

@@ -5,14 +5,14 @@ import (
 	"testing"
 
 	"github.com/starling-mail/starling/internal/proxy/placement"
+	"github.com/starling-mail/starling/internal/transfer/imapimport"
 	"github.com/starling-mail/starling/mailbox"
-	"github.com/starling-mail/starling/transfer/remote"
 )
 
 // TestOnlyKnownCopiesMakeDuplicates has a target with the same text in two mailboxes.
 func TestOnlyKnownCopiesMakeDuplicates(t *testing.T) {
-	box := func(name string) remote.Mailbox {
-		return remote.Mailbox{Name: name, UIDValidity: 7, Messages: []remote.Message{{UID: 1, Size: 4}}}
+	box := func(name string) imapimport.Mailbox {
+		return imapimport.Mailbox{Name: name, UIDValidity: 7, Messages: []imapimport.Message{{UID: 1, Size: 4}}}
 	}
 	r := newBareRun(t)
 	r.target = backendWithMail(map[string]string{"UID": `* 1 FETCH (UID 1 BODY[] "text")` + "\n$ OK done"}).account()
@@ -20,7 +20,7 @@ func TestOnlyKnownCopiesMakeDuplicates(t *testing.T) {
 		must(t, r.findDuplicates(t.Context(), target))
 		return r.checkTarget(inventory{}, target)
 	}
-	both := inventory{boxes: []remote.Mailbox{box("A"), box("B")}}
+	both := inventory{boxes: []imapimport.Mailbox{box("A"), box("B")}}
 	wantError(t, "both are the target's own", check(both), "A, UID 1; B, UID 1")
 
 	must(t, r.seen.add(box("A")))
@@ -36,15 +36,15 @@ func TestOnlyKnownCopiesMakeDuplicates(t *testing.T) {
 
 // TestLargestViewStays: two views have the only copies of a message.
 func TestLargestViewStays(t *testing.T) {
-	view := func(name string, messages ...remote.Message) remote.Mailbox {
-		return remote.Mailbox{Name: name, LocalName: name, Path: name, View: true, UIDValidity: 7, Messages: messages}
+	view := func(name string, messages ...imapimport.Message) imapimport.Mailbox {
+		return imapimport.Mailbox{Name: name, LocalName: name, Path: name, View: true, UIDValidity: 7, Messages: messages}
 	}
-	filed := remote.Message{UID: 2, Size: 2}
-	inbox := remote.Mailbox{Name: mailbox.Inbox, LocalName: mailbox.Inbox, Messages: []remote.Message{filed}}
-	archived := remote.Message{UID: 1, Size: 1}
-	source := inventory{boxes: []remote.Mailbox{view("All", archived, filed), view("Flagged", archived), inbox}}
+	filed := imapimport.Message{UID: 2, Size: 2}
+	inbox := imapimport.Mailbox{Name: mailbox.Inbox, LocalName: mailbox.Inbox, Messages: []imapimport.Message{filed}}
+	archived := imapimport.Message{UID: 1, Size: 1}
+	source := inventory{boxes: []imapimport.Mailbox{view("All", archived, filed), view("Flagged", archived), inbox}}
 	// An import leaves views out, even if an earlier one has copied them.
-	target := inventory{boxes: []remote.Mailbox{{LocalName: "Flagged", Messages: []remote.Message{archived}}}}
+	target := inventory{boxes: []imapimport.Mailbox{{LocalName: "Flagged", Messages: []imapimport.Message{archived}}}}
 	r := newBareRun(t)
 	r.plan.Target = placement.Side{}
 	r.source = backendWithMail(map[string]string{"EXAMINE": refusedForNow}).account()

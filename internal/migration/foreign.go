@@ -10,10 +10,10 @@ import (
 
 	"github.com/emersion/go-imap/v2"
 
-	"github.com/starling-mail/starling/mailbox/uidset"
-	"github.com/starling-mail/starling/mailstore"
-	"github.com/starling-mail/starling/mailstore/upstream/conn"
-	"github.com/starling-mail/starling/transfer/remote"
+	"github.com/starling-mail/starling/internal/format/uidset"
+	"github.com/starling-mail/starling/internal/mailstore"
+	"github.com/starling-mail/starling/internal/proxy/imapclient"
+	"github.com/starling-mail/starling/internal/transfer/imapimport"
 )
 
 // keptName is the mailbox at a backend into which a copier moves the messages that it removes there. A
@@ -23,7 +23,7 @@ const keptName = "migration-kept"
 // maxListed limits the mailboxes or messages that an error names.
 const maxListed = 10
 
-func isKept(b remote.Mailbox) bool { return b.Path == keptName || b.Name == keptName }
+func isKept(b imapimport.Mailbox) bool { return b.Path == keptName || b.Name == keptName }
 
 // separateKept moves the mailbox keptName from boxes to kept.
 func (v *inventory) separateKept() {
@@ -45,7 +45,7 @@ func checkKeptName(source inventory) error {
 // findForeign returns the messages that are not known to be copies. If there are more messages with a
 // fingerprint than the source has had, those with the UID of an original count as its copies, and then the
 // first ones. With keepsUIDs, a copy in a mailbox with a UIDVALIDITY of the source must have such a UID.
-func (s *sightings) findForeign(boxes []remote.Mailbox, keepsUIDs bool) (list []messageRef) {
+func (s *sightings) findForeign(boxes []imapimport.Mailbox, keepsUIDs bool) (list []messageRef) {
 	originals := map[uint32][]map[sighting]bool{} // by UIDVALIDITY
 	for _, b := range boxes {
 		originals[b.UIDValidity] = s.inFolders(b.UIDValidity)
@@ -160,18 +160,18 @@ func (r *run) checkTarget(source, target inventory) error {
 // hasExpunged reports whether the source has had a message with the UID of m. That does not prove that m is
 // its copy: both servers may have given this UID to a new message.
 func (v inventory) hasExpunged(m messageRef) bool {
-	return slices.ContainsFunc(v.boxes, func(b remote.Mailbox) bool {
+	return slices.ContainsFunc(v.boxes, func(b imapimport.Mailbox) bool {
 		return b.UIDValidity == m.uidValidity && m.uid < b.UIDNext && !contains(b, m.uid)
 	})
 }
 
 // hasUID reports whether the source has a message with the UID of m.
 func (v inventory) hasUID(m messageRef) bool {
-	return slices.ContainsFunc(v.boxes, func(b remote.Mailbox) bool { return b.UIDValidity == m.uidValidity && contains(b, m.uid) })
+	return slices.ContainsFunc(v.boxes, func(b imapimport.Mailbox) bool { return b.UIDValidity == m.uidValidity && contains(b, m.uid) })
 }
 
-func contains(b remote.Mailbox, uid imap.UID) bool {
-	_, found := slices.BinarySearchFunc(b.Messages, uid, func(m remote.Message, uid imap.UID) int { return cmp.Compare(m.UID, uid) })
+func contains(b imapimport.Mailbox, uid imap.UID) bool {
+	_, found := slices.BinarySearchFunc(b.Messages, uid, func(m imapimport.Message, uid imap.UID) int { return cmp.Compare(m.UID, uid) })
 	return found
 }
 
@@ -193,7 +193,7 @@ func (s *sightings) splitKept(target inventory) (copies, others []messageRef) {
 }
 
 // all returns boxes and kept.
-func (v inventory) all() []remote.Mailbox {
+func (v inventory) all() []imapimport.Mailbox {
 	if v.kept == nil {
 		return v.boxes
 	}
@@ -220,7 +220,7 @@ func checkSurvival(foreign []messageRef, target inventory) error {
 		keptName, strings.Join(lost, "; "))
 }
 
-func countFingerprints(boxes []remote.Mailbox) map[fingerprint]int {
+func countFingerprints(boxes []imapimport.Mailbox) map[fingerprint]int {
 	found := map[fingerprint]int{}
 	for _, b := range boxes {
 		for _, m := range b.Messages {
@@ -259,7 +259,7 @@ func (r *run) settleKept(ctx context.Context, target inventory) error {
 	}
 	defer c.Close()
 	if r.result.Kept == nil && len(kept.Messages) == kept.Exists {
-		err = c.Do(ctx, &conn.Delete{Mailbox: kept.Name})
+		err = c.Do(ctx, &imapclient.Delete{Mailbox: kept.Name})
 	} else {
 		err = handOver(ctx, c, kept.Name, imap.UIDSetNum(copies...))
 	}
@@ -270,16 +270,16 @@ func (r *run) settleKept(ctx context.Context, target inventory) error {
 }
 
 // handOver subscribes to a mailbox, and expunges some of its messages.
-func handOver(ctx context.Context, c *conn.Conn, name string, uids imap.UIDSet) error {
-	if err := c.Do(ctx, &conn.Subscribe{Mailbox: name}, &conn.Select{Mailbox: name}); err != nil {
+func handOver(ctx context.Context, c *imapclient.Conn, name string, uids imap.UIDSet) error {
+	if err := c.Do(ctx, &imapclient.Subscribe{Mailbox: name}, &imapclient.Select{Mailbox: name}); err != nil {
 		return err
 	}
 	if !c.Caps().Has(imap.CapUIDPlus) { // EXPUNGE would also remove other messages with \Deleted
 		return nil
 	}
 	for some := range uidset.Chunks(uids, mailstore.ChunkSize) {
-		mark := conn.Store{UIDs: some, Op: imap.StoreFlagsAdd, Flags: []imap.Flag{imap.FlagDeleted}, Silent: true}
-		if err := c.Do(ctx, &mark, &conn.Expunge{UIDs: some}); err != nil {
+		mark := imapclient.Store{UIDs: some, Op: imap.StoreFlagsAdd, Flags: []imap.Flag{imap.FlagDeleted}, Silent: true}
+		if err := c.Do(ctx, &mark, &imapclient.Expunge{UIDs: some}); err != nil {
 			return err
 		}
 	}

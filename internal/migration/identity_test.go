@@ -12,10 +12,10 @@ import (
 	"testing"
 	"time"
 
-	"github.com/starling-mail/starling/config"
-	"github.com/starling-mail/starling/imapserver/imaptest"
-	"github.com/starling-mail/starling/mailstore/upstream/conn"
-	"github.com/starling-mail/starling/transfer/remote"
+	"github.com/starling-mail/starling/internal/config"
+	"github.com/starling-mail/starling/internal/proxy/imapclient"
+	"github.com/starling-mail/starling/internal/testsupport/imaptest"
+	"github.com/starling-mail/starling/internal/transfer/imapimport"
 )
 
 // A scriptedBackend answers OK, unless it has another answer for a command. "$" stands for the tag.
@@ -68,11 +68,11 @@ func (b *scriptedBackend) answer(command string) string {
 
 // account returns ada's account.
 func (b *scriptedBackend) account() account {
-	dialer := &conn.Dialer{Addr: "backend.invalid:143", Security: conn.Plain, Connect: b.connect}
-	dialer.Limits = conn.DefaultLimits()
-	dialer.Timeouts = conn.DefaultTimeouts()
+	dialer := &imapclient.Dialer{Addr: "backend.invalid:143", Security: imapclient.Plain, Connect: b.connect}
+	dialer.Limits = imapclient.DefaultLimits()
+	dialer.Timeouts = imapclient.DefaultTimeouts()
 	return account{
-		remote:    &remote.Account{Server: &remote.Server{Dialer: dialer}, Auth: conn.Password(ada, password)},
+		remote:    &imapimport.Account{Server: &imapimport.Server{Dialer: dialer}, Auth: imapclient.Password(ada, password)},
 		upstream:  &config.Upstream{Login: config.LoginMaster, MasterUser: master, MasterPassword: password},
 		loginName: ada,
 	}
@@ -143,7 +143,7 @@ func TestSettleKept(t *testing.T) {
 		r := newBareRun(t)
 		r.target = backend.account()
 		r.result.Kept = c.foreign
-		kept := remote.Mailbox{Name: keptName, Exists: 1 + c.unlisted, Messages: []remote.Message{{UID: 1}}}
+		kept := imapimport.Mailbox{Name: keptName, Exists: 1 + c.unlisted, Messages: []imapimport.Message{{UID: 1}}}
 		must(t, r.seen.add(kept))
 		must(t, r.settleKept(t.Context(), inventory{kept: &kept}))
 		if backend.count(" DELETE ") != c.deletes || backend.count(" EXPUNGE") != c.expunges {

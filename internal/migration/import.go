@@ -9,10 +9,10 @@ import (
 
 	"github.com/emersion/go-imap/v2"
 
+	"github.com/starling-mail/starling/internal/format/uidset"
+	"github.com/starling-mail/starling/internal/mailstore"
+	"github.com/starling-mail/starling/internal/transfer/imapimport"
 	"github.com/starling-mail/starling/mailbox"
-	"github.com/starling-mail/starling/mailbox/uidset"
-	"github.com/starling-mail/starling/mailstore"
-	"github.com/starling-mail/starling/transfer/remote"
 )
 
 // importToStore makes the account in the built-in store equal to the source. It uses the State of
@@ -22,7 +22,7 @@ func (r *run) importToStore(ctx context.Context, source, target inventory) (err 
 	if err := trim(ctx, store, source.boxes, target.boxes); err != nil {
 		return err
 	}
-	state, err := remote.OpenState(r.Imports, store.Account(), r.plan.Source.LoginName, !r.imported)
+	state, err := imapimport.OpenState(r.Imports, store.Account(), r.plan.Source.LoginName, !r.imported)
 	if err != nil {
 		return err
 	}
@@ -35,7 +35,7 @@ func (r *run) importToStore(ctx context.Context, source, target inventory) (err 
 	a.Options.Exact = true
 	a.Options.Overwrite = true
 	a.Options.Omit = source.views
-	a.Appending = func(b remote.Mailbox) error { return r.seen.add(b) } // it may be newer than the inventory
+	a.Appending = func(b imapimport.Mailbox) error { return r.seen.add(b) } // it may be newer than the inventory
 	_, err = a.Sync(ctx)
 	if mailbox.KindOf(err) == mailbox.OverQuota { // the source is only read
 		return fmt.Errorf(`the account does not fit into its quota in the built-in store (see "imapd quota set"): %w`, err)
@@ -47,7 +47,7 @@ func (r *run) importToStore(ctx context.Context, source, target inventory) (err 
 // the source, as those by 0.7.0 do. The source's names still have the prefix.
 func keepsInboxPrefix(source, target inventory) bool {
 	for _, original := range source.boxes {
-		isCopy := func(b remote.Mailbox) bool {
+		isCopy := func(b imapimport.Mailbox) bool {
 			return b.Name == original.LocalName && b.UIDValidity == original.UIDValidity
 		}
 		hasPrefix := original.LocalName != original.Path && strings.HasPrefix(original.LocalName, mailbox.Inbox+mailbox.Delimiter)
@@ -60,7 +60,7 @@ func keepsInboxPrefix(source, target inventory) bool {
 
 // trim removes the mailboxes and messages of target that source does not have, and copies the subscriptions.
 // Mail that has reached the store since target was read stays.
-func trim(ctx context.Context, store localStore, source, target []remote.Mailbox) error {
+func trim(ctx context.Context, store localStore, source, target []imapimport.Mailbox) error {
 	originals := byLocalName(source)
 	copies := byLocalName(target)
 	infos, err := store.List(ctx)
@@ -90,8 +90,8 @@ func trim(ctx context.Context, store localStore, source, target []remote.Mailbox
 	return nil
 }
 
-func byLocalName(boxes []remote.Mailbox) map[string]*remote.Mailbox {
-	named := make(map[string]*remote.Mailbox, len(boxes))
+func byLocalName(boxes []imapimport.Mailbox) map[string]*imapimport.Mailbox {
+	named := make(map[string]*imapimport.Mailbox, len(boxes))
 	for i := range boxes {
 		named[boxes[i].LocalName] = &boxes[i]
 	}
@@ -105,7 +105,7 @@ var (
 )
 
 // trimMailbox removes the messages of checked that original does not have. Both may be nil.
-func trimMailbox(ctx context.Context, store localStore, info mailstore.Info, original, checked *remote.Mailbox) error {
+func trimMailbox(ctx context.Context, store localStore, info mailstore.Info, original, checked *imapimport.Mailbox) error {
 	if info.ID.IsZero() { // only a subscription
 		return nil
 	}

@@ -9,10 +9,10 @@ import (
 
 	"github.com/emersion/go-imap/v2"
 
+	"github.com/starling-mail/starling/internal/mailstore"
+	"github.com/starling-mail/starling/internal/transfer"
+	"github.com/starling-mail/starling/internal/transfer/imapimport"
 	"github.com/starling-mail/starling/mailbox"
-	"github.com/starling-mail/starling/mailstore"
-	"github.com/starling-mail/starling/transfer"
-	"github.com/starling-mail/starling/transfer/remote"
 )
 
 // A fakeStore has one mailbox with one message. It only records changes and reads of messages.
@@ -51,7 +51,7 @@ func (s *fakeStore) Rows(context.Context, mailbox.ID, imap.UID) iter.Seq2[transf
 // A trimScene has a mailbox in the built-in store, its original, and its copy in the last inventory.
 type trimScene struct {
 	info           *mailstore.Info
-	source, target []remote.Mailbox
+	source, target []imapimport.Mailbox
 }
 
 func TestTrim(t *testing.T) {
@@ -87,7 +87,7 @@ func TestTrim(t *testing.T) {
 		}, "", nil},
 	} {
 		store := newFakeStore(c.mailbox)
-		read := func() []remote.Mailbox {
+		read := func() []imapimport.Mailbox {
 			boxes, err := readStore(t.Context(), store, nil)
 			must(t, err)
 			return boxes
@@ -140,8 +140,8 @@ func TestKeepsInboxPrefix(t *testing.T) {
 		{"INBOX/Lists", "INBOX/Lists", "INBOX/Lists", 7, false},
 		{"Mail/Lists", "Lists", "Mail/Lists", 7, false},
 	} {
-		source := inventory{boxes: []remote.Mailbox{{LocalName: c.localName, Path: c.path, UIDValidity: 7}}}
-		store := inventory{boxes: []remote.Mailbox{{Name: c.copy, UIDValidity: c.uidValidity}}}
+		source := inventory{boxes: []imapimport.Mailbox{{LocalName: c.localName, Path: c.path, UIDValidity: 7}}}
+		store := inventory{boxes: []imapimport.Mailbox{{Name: c.copy, UIDValidity: c.uidValidity}}}
 		if got := keepsInboxPrefix(source, store); got != c.want {
 			t.Errorf("%+v: got %t", c, got)
 		}

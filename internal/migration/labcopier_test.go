@@ -16,8 +16,8 @@ import (
 	"github.com/emersion/go-imap/v2"
 
 	"github.com/starling-mail/starling/internal/base/optional"
+	"github.com/starling-mail/starling/internal/transfer"
 	"github.com/starling-mail/starling/mailbox"
-	"github.com/starling-mail/starling/transfer"
 )
 
 // serveCopier writes the program in l.copier. It passes each call to the test through two named pipes.

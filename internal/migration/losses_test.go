@@ -5,9 +5,9 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/starling-mail/starling/config"
+	"github.com/starling-mail/starling/internal/config"
+	"github.com/starling-mail/starling/internal/proxy/imapclient"
 	"github.com/starling-mail/starling/internal/proxy/placement"
-	"github.com/starling-mail/starling/mailstore/upstream/conn"
 )
 
 // TestUnreachableManageSieve: each user is reported as unchecked, and is migrated nevertheless.
@@ -58,7 +58,7 @@ func TestSharedFoldersInPool(t *testing.T) {
 }
 
 func TestPatternsOfNamespaces(t *testing.T) {
-	got := patternsOf([]conn.Prefix{{Name: "Other Users.", Delimiter: "."}, {Delimiter: "."}, {Name: "~"}})
+	got := patternsOf([]imapclient.Prefix{{Name: "Other Users.", Delimiter: "."}, {Delimiter: "."}, {Name: "~"}})
 	if want := []string{"Other Users", "Other Users/*", "~", "~*"}; !slices.Equal(got, want) {
 		t.Errorf("got %q, want %q", got, want)
 	}

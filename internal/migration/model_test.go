@@ -10,12 +10,12 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/starling-mail/starling/admin"
 	"github.com/starling-mail/starling/e2e/testhost"
-	"github.com/starling-mail/starling/internal/diagnosis/status"
+	"github.com/starling-mail/starling/internal/admin"
+	"github.com/starling-mail/starling/internal/proxy/imapclient"
 	"github.com/starling-mail/starling/internal/proxy/placement"
-	"github.com/starling-mail/starling/mailstore/upstream/conn"
-	"github.com/starling-mail/starling/transfer/remote"
+	"github.com/starling-mail/starling/internal/status"
+	"github.com/starling-mail/starling/internal/transfer/imapimport"
 )
 
 var seeds = flag.Uint64("seeds", 0, "number of random histories in TestHistories; default 2, or 6 with STARLING_E2E=1")
@@ -226,12 +226,12 @@ func (m *model) runMigration(user string) {
 func (m *model) importMail(user, from string) {
 	store := m.front.mail(user)
 	name, _, _ := strings.Cut(user, "@")
-	state, err := remote.OpenState(m.migrator(placement.LocalName).Imports, store.Account(), name, false)
+	state, err := imapimport.OpenState(m.migrator(placement.LocalName).Imports, store.Account(), name, false)
 	must(m.t, err)
-	dialer := &conn.Dialer{Addr: m.places[from].Addresses()["imap"], Security: conn.Plain}
-	dialer.Limits = conn.DefaultLimits()
-	dialer.Timeouts = conn.DefaultTimeouts()
-	a := remote.Account{Server: &remote.Server{Dialer: dialer}, Auth: conn.Password(name, password), Store: store, State: state}
+	dialer := &imapclient.Dialer{Addr: m.places[from].Addresses()["imap"], Security: imapclient.Plain}
+	dialer.Limits = imapclient.DefaultLimits()
+	dialer.Timeouts = imapclient.DefaultTimeouts()
+	a := imapimport.Account{Server: &imapimport.Server{Dialer: dialer}, Auth: imapclient.Password(name, password), Store: store, State: state}
 	_, err = a.Sync(m.t.Context())
 	must(m.t, errors.Join(err, state.Close()))
 }

@@ -11,15 +11,15 @@ import (
 
 	"github.com/emersion/go-imap/v2"
 
-	"github.com/starling-mail/starling/internal/migration/plan"
+	"github.com/starling-mail/starling/internal/admin/migrationplan"
 	"github.com/starling-mail/starling/internal/proxy/placement"
+	"github.com/starling-mail/starling/internal/transfer"
 	"github.com/starling-mail/starling/mailbox"
-	"github.com/starling-mail/starling/transfer"
 )
 
 // forgetSightings makes the unfinished copy of ada look like one of 0.7.0.
 func (l *lab) forgetSightings() {
-	must(l.t, os.Remove(filepath.Join(l.front.data(), plan.Folder, plan.FileName(ada, ".seen"))))
+	must(l.t, os.Remove(filepath.Join(l.front.data(), migrationplan.Folder, migrationplan.FileName(ada, ".seen"))))
 }
 
 func (l *lab) wantKept(want ...string) {
@@ -73,7 +73,7 @@ func TestCopyOfEarlierReleaseWithOtherChanges(t *testing.T) {
 	l.wantKept(inDeletedFolder)
 
 	l.wantFailure(l.interrupt(bob, placement.LocalName), "--max-pause")
-	must(t, os.Remove(filepath.Join(l.front.data(), plan.Folder, plan.FileName(bob, ".seen"))))
+	must(t, os.Remove(filepath.Join(l.front.data(), migrationplan.Folder, migrationplan.FileName(bob, ".seen"))))
 	l.inject(placement.LocalName, bob) // takes a UID that the source has not given yet
 	l.wantFailure(l.migrate(bob, placement.LocalName), "not seen at the source")
 }

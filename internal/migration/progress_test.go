@@ -6,7 +6,7 @@ import (
 	"testing/synctest"
 	"time"
 
-	"github.com/starling-mail/starling/transfer/remote"
+	"github.com/starling-mail/starling/internal/transfer/imapimport"
 )
 
 // TestSignsOfLife: a long run names its present step, until it ends.
@@ -37,7 +37,7 @@ func TestWorkingPasswordIsNeverGivenUp(t *testing.T) {
 
 // TestMailThatWasPutAsideIsNotLost: the copier may move the target's own mail, but not delete it.
 func TestMailThatWasPutAsideIsNotLost(t *testing.T) {
-	box := remote.Mailbox{Messages: []remote.Message{{UID: 1, Size: 10}}}
+	box := imapimport.Mailbox{Messages: []imapimport.Message{{UID: 1, Size: 10}}}
 	wantError(t, "put aside", checkSurvival(refsOf(box), inventory{kept: &box}), "")
 	wantError(t, "deleted", checkSurvival(refsOf(box), inventory{}), "the copier has deleted mail")
 }

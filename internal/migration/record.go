@@ -13,17 +13,17 @@ import (
 
 	"github.com/emersion/go-imap/v2"
 
+	"github.com/starling-mail/starling/internal/admin/migrationplan"
 	"github.com/starling-mail/starling/internal/base/atomicfile"
 	"github.com/starling-mail/starling/internal/base/filelock"
-	"github.com/starling-mail/starling/internal/migration/plan"
 	"github.com/starling-mail/starling/internal/proxy/placement"
+	"github.com/starling-mail/starling/internal/transfer/imapimport"
 	"github.com/starling-mail/starling/mailbox"
-	"github.com/starling-mail/starling/transfer/remote"
 )
 
 // A record describes the source at the moment of the switch. It is a file on the node that ran the command.
 type record struct {
-	plan.SwitchFile
+	migrationplan.SwitchFile
 	Mailboxes map[string]position `json:"mailboxes"` // by their names at the source
 	// TargetInbox is the UIDVALIDITY of INBOX at the target, or 0.
 	TargetInbox uint32 `json:"target_inbox,omitempty"`
@@ -47,7 +47,7 @@ type LateMail struct {
 
 // path returns the name of a file for the user.
 func (r *run) path(extension string) string {
-	return filepath.Join(r.Records, plan.FileName(r.plan.User, extension))
+	return filepath.Join(r.Records, migrationplan.FileName(r.plan.User, extension))
 }
 
 func (r *run) lockUser() (*filelock.File, error) {
@@ -60,7 +60,7 @@ func (r *run) lockUser() (*filelock.File, error) {
 
 func (r *run) writeRecord(source, target inventory) error {
 	rec := record{Mailboxes: map[string]position{}}
-	rec.SwitchFile = plan.SwitchFile{User: r.plan.User, Written: time.Now().UTC(), Source: r.plan.Source, Target: r.plan.Target.Name}
+	rec.SwitchFile = migrationplan.SwitchFile{User: r.plan.User, Written: time.Now().UTC(), Source: r.plan.Source, Target: r.plan.Target.Name}
 	rec.TargetInbox = target.inboxValidity()
 	for _, b := range source.boxes {
 		rec.Mailboxes[b.Name] = position{b.UIDValidity, b.UIDNext}
@@ -69,13 +69,13 @@ func (r *run) writeRecord(source, target inventory) error {
 	if err != nil {
 		return err
 	}
-	return atomicfile.Write(r.path(plan.SwitchExtension), text, 0o600)
+	return atomicfile.Write(r.path(migrationplan.SwitchExtension), text, 0o600)
 }
 
 // readRecord returns the record of the user's migration to the target, or nil if none is known.
 func (r *run) readRecord() (*record, error) {
 	rec := new(record)
-	text, err := os.ReadFile(r.path(plan.SwitchExtension))
+	text, err := os.ReadFile(r.path(migrationplan.SwitchExtension))
 	if err == nil {
 		err = json.Unmarshal(text, rec)
 	}
@@ -87,7 +87,7 @@ func (r *run) readRecord() (*record, error) {
 	case r.plan.Switched.IsZero():
 		return nil, nil
 	}
-	return &record{SwitchFile: plan.SwitchFile{Source: r.plan.Source}, switched: r.plan.Switched}, nil
+	return &record{SwitchFile: migrationplan.SwitchFile{Source: r.plan.Source}, switched: r.plan.Switched}, nil
 }
 
 // findLateMail looks for mail that has reached the former source of a migrated user. It copies nothing.
@@ -110,7 +110,7 @@ func (r *run) findLateMail(ctx context.Context) error {
 		err = r.checkIdentity(ctx, &former, "source")
 	}
 	if err == nil {
-		err = former.leaveOutViews(ctx, &source, func(remote.Mailbox) bool { return false })
+		err = former.leaveOutViews(ctx, &source, func(imapimport.Mailbox) bool { return false })
 	}
 	if err != nil {
 		return fmt.Errorf("the user is migrated, but the source cannot be checked for late mail: %w", err)
@@ -121,7 +121,7 @@ func (r *run) findLateMail(ctx context.Context) error {
 	}
 	target, err := present.inventory(ctx)
 	if err == nil {
-		err = present.leaveOutViews(ctx, &target, func(remote.Mailbox) bool { return false })
+		err = present.leaveOutViews(ctx, &target, func(imapimport.Mailbox) bool { return false })
 	}
 	if err != nil {
 		return fmt.Errorf("the user is migrated, but the target cannot be checked: %w", err)
@@ -166,7 +166,7 @@ func (rec *record) lateMail(source, target inventory) (list []LateMail) {
 }
 
 // isLate reports whether a message may have reached the source after the switch.
-func (rec *record) isLate(b remote.Mailbox, m remote.Message) bool {
+func (rec *record) isLate(b imapimport.Mailbox, m imapimport.Message) bool {
 	if !rec.switched.IsZero() {
 		return m.Received.Unix() >= rec.switched.Unix()
 	}

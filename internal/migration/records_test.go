@@ -8,15 +8,15 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/starling-mail/starling/admin"
-	"github.com/starling-mail/starling/internal/diagnosis/status"
-	"github.com/starling-mail/starling/internal/migration/plan"
+	"github.com/starling-mail/starling/internal/admin"
+	"github.com/starling-mail/starling/internal/admin/migrationplan"
 	"github.com/starling-mail/starling/internal/proxy/placement"
+	"github.com/starling-mail/starling/internal/status"
 )
 
-func (l *lab) records() (list []plan.Record) {
+func (l *lab) records() (list []migrationplan.Record) {
 	l.t.Helper()
-	must(l.t, admin.Each(l.t.Context(), l.front.Admin(), admin.ListMigrations{}, func(r plan.Record) { list = append(list, r) }))
+	must(l.t, admin.Each(l.t.Context(), l.front.Admin(), admin.ListMigrations{}, func(r migrationplan.Record) { list = append(list, r) }))
 	return list
 }
 
@@ -180,7 +180,7 @@ func TestRestoreWithoutRecords(t *testing.T) {
 	l.wantFailure(l.migrate(ada, "new"), "has been switched there before")
 	l.wantConflict(ada, "old", "new")
 
-	path := filepath.Join(l.front.data(), plan.Folder, plan.FileName(ada, plan.SwitchExtension))
+	path := filepath.Join(l.front.data(), migrationplan.Folder, migrationplan.FileName(ada, migrationplan.SwitchExtension))
 	const released = `{"source":{"name":"old","upstream":"old","login_name":"ada"},"target":"new"}`
 	must(t, os.WriteFile(path, []byte(released), 0o600))
 	l.restart()

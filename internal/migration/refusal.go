@@ -6,9 +6,9 @@ import (
 	"slices"
 	"sync/atomic"
 
-	"github.com/starling-mail/starling/internal/migration/plan"
+	"github.com/starling-mail/starling/internal/admin/migrationplan"
+	"github.com/starling-mail/starling/internal/proxy/imapclient"
 	"github.com/starling-mail/starling/mailbox"
-	"github.com/starling-mail/starling/mailstore/upstream/conn"
 )
 
 // maxRefusedLogins is the number of users whose logins are tried while none has worked.
@@ -27,7 +27,7 @@ func (g *loginGuard) exhausted() bool {
 
 // count takes the results of the logins for one user.
 func (g *loginGuard) count(errs ...error) {
-	if slices.ContainsFunc(errs, conn.LoginRefused) {
+	if slices.ContainsFunc(errs, imapclient.LoginRefused) {
 		g.refused.Add(1)
 	}
 	if errors.Join(errs...) == nil {
@@ -39,7 +39,7 @@ func (g *loginGuard) count(errs ...error) {
 func (r *run) noteSourceLogin(err error) {
 	r.sourceLogins.count(err)
 	r.sourceAsked = true
-	r.sourceRefused = conn.LoginRefused(err)
+	r.sourceRefused = imapclient.LoginRefused(err)
 }
 
 // recordRefusal keeps a user who was refused before the copy at the source. Otherwise a new route for the
@@ -48,7 +48,7 @@ func (r *run) recordRefusal(ctx context.Context) {
 	if r.DryRun || r.plan.HasRecord || ctx.Err() != nil || !r.mayExistAtSource(ctx) {
 		return
 	}
-	if err := r.step(ctx, plan.Step{Action: plan.Refuse}); err != nil {
+	if err := r.step(ctx, migrationplan.Step{Action: migrationplan.Refuse}); err != nil {
 		r.warn("the refusal cannot be recorded, so do not change the route of this user: %v", err)
 	}
 }

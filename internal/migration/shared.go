@@ -7,10 +7,10 @@ import (
 	"slices"
 	"strings"
 
-	"github.com/starling-mail/starling/config"
-	"github.com/starling-mail/starling/internal/migration/plan"
-	"github.com/starling-mail/starling/mailstore/upstream/conn"
-	"github.com/starling-mail/starling/transfer/remote"
+	"github.com/starling-mail/starling/internal/admin/migrationplan"
+	"github.com/starling-mail/starling/internal/config"
+	"github.com/starling-mail/starling/internal/proxy/imapclient"
+	"github.com/starling-mail/starling/internal/transfer/imapimport"
 )
 
 // findShared returns Result.Shared, and sets r.sharedPatterns.
@@ -26,11 +26,11 @@ func (r *run) findShared(ctx context.Context) (list []string, err error) {
 	for _, name := range slices.Sorted(maps.Keys(source.Given)) {
 		others := slices.DeleteFunc(source.Given[name], r.isOwnIdentifier)
 		if len(others) > 0 {
-			list = append(list, plan.Split(name, strings.Join(others, ", ")))
+			list = append(list, migrationplan.Split(name, strings.Join(others, ", ")))
 		}
 	}
 
-	var target remote.Sharing
+	var target imapimport.Sharing
 	if r.target.remote != nil && len(source.Foreign) > 0 {
 		target, err = r.target.remote.Sharing(ctx)
 		if err != nil {
@@ -41,14 +41,14 @@ func (r *run) findShared(ctx context.Context) (list []string, err error) {
 		if slices.Contains(target.Foreign, name) {
 			list = append(list, name+": belongs to others, and is not copied: the user will see the target's mailbox of this name")
 		} else {
-			list = append(list, plan.Lost(name))
+			list = append(list, migrationplan.Lost(name))
 		}
 	}
 	return list, nil
 }
 
 // patternsOf returns patterns for all names in namespaces, with "/" between the levels.
-func patternsOf(spaces []conn.Prefix) (patterns []string) {
+func patternsOf(spaces []imapclient.Prefix) (patterns []string) {
 	for _, space := range spaces {
 		prefix := space.Name
 		if prefix == "" { // as in Cyrus; the pattern would match the user's own folders too

@@ -8,7 +8,7 @@ import (
 
 	"github.com/starling-mail/starling/internal/base/filelock"
 	"github.com/starling-mail/starling/internal/base/jsonlog"
-	"github.com/starling-mail/starling/transfer/remote"
+	"github.com/starling-mail/starling/internal/transfer/imapimport"
 )
 
 // A fingerprint identifies a message without its UID, which a copier may change, and which the target may
@@ -18,7 +18,7 @@ type fingerprint struct {
 	Received int64 `json:"date"` // in seconds
 }
 
-func fingerprintOf(m remote.Message) fingerprint { return fingerprint{m.Size, m.Received.Unix()} }
+func fingerprintOf(m imapimport.Message) fingerprint { return fingerprint{m.Size, m.Received.Unix()} }
 
 // sightings has the messages that were seen at the source in all runs of a migration. Only messages with
 // their fingerprints are known to be copies. A file keeps them. If it loses some, runs refuse too much.
@@ -89,7 +89,7 @@ func (s *sightings) close(needed bool) {
 }
 
 // add records the messages in folders of the source.
-func (s *sightings) add(boxes ...remote.Mailbox) error {
+func (s *sightings) add(boxes ...imapimport.Mailbox) error {
 	for _, b := range boxes {
 		line := sightingsLine{Folder: folderID{b.Name, b.UIDValidity}}
 		for _, m := range b.Messages {

@@ -7,27 +7,27 @@ import (
 	"testing"
 	"time"
 
-	"github.com/starling-mail/starling/transfer/remote"
+	"github.com/starling-mail/starling/internal/transfer/imapimport"
 )
 
 // TestFindForeign lets one run see the source, and a later one judge the target.
 func TestFindForeign(t *testing.T) {
-	twin := remote.Message{UID: 10, Size: 100} // has the size and the date of UID 3
+	twin := imapimport.Message{UID: 10, Size: 100} // has the size and the date of UID 3
 	for name, c := range map[string]struct {
-		change func(later, target *remote.Mailbox)
+		change func(later, target *imapimport.Mailbox)
 		want   string
 	}{
-		"a copy":                 {func(_, _ *remote.Mailbox) {}, ""},
-		"a copy with new UIDs":   {func(_, b *remote.Mailbox) { b.UIDValidity, b.Messages[0].UID = 8, 1 }, ""},
-		"expunged at the source": {func(b, _ *remote.Mailbox) { b.Messages = nil }, ""},
-		"another date":           {func(_, b *remote.Mailbox) { b.Messages[0].Received = time.Unix(1, 0) }, "INBOX.Lists, UID 3"},
-		"another size":           {func(_, b *remote.Mailbox) { b.Messages[1].Size++ }, "INBOX.Lists, UID 5"},
-		"a twin at the target":   {func(_, b *remote.Mailbox) { b.Messages = append(b.Messages, twin) }, "INBOX.Lists, UID 10"},
-		"a twin at both": {func(later, target *remote.Mailbox) {
-			later.Messages = []remote.Message{twin}
+		"a copy":                 {func(_, _ *imapimport.Mailbox) {}, ""},
+		"a copy with new UIDs":   {func(_, b *imapimport.Mailbox) { b.UIDValidity, b.Messages[0].UID = 8, 1 }, ""},
+		"expunged at the source": {func(b, _ *imapimport.Mailbox) { b.Messages = nil }, ""},
+		"another date":           {func(_, b *imapimport.Mailbox) { b.Messages[0].Received = time.Unix(1, 0) }, "INBOX.Lists, UID 3"},
+		"another size":           {func(_, b *imapimport.Mailbox) { b.Messages[1].Size++ }, "INBOX.Lists, UID 5"},
+		"a twin at the target":   {func(_, b *imapimport.Mailbox) { b.Messages = append(b.Messages, twin) }, "INBOX.Lists, UID 10"},
+		"a twin at both": {func(later, target *imapimport.Mailbox) {
+			later.Messages = []imapimport.Message{twin}
 			target.Messages = append(target.Messages, twin)
 		}, ""},
-		"moved to a mailbox with the same UIDs": {func(later, target *remote.Mailbox) {
+		"moved to a mailbox with the same UIDs": {func(later, target *imapimport.Mailbox) {
 			later.Name = "INBOX.Other"
 			target.Messages = append(target.Messages, twin)
 		}, ""},
@@ -73,10 +73,10 @@ func TestTwinsAreNoCopies(t *testing.T) {
 	defer seen.close(false)
 	source := testAccount()
 	must(t, seen.add(source.boxes...))
-	twin := remote.Message{UID: 10, Size: 100}
+	twin := imapimport.Message{UID: 10, Size: 100}
 
 	target := testAccount()
-	target.kept = &remote.Mailbox{Messages: []remote.Message{twin}}
+	target.kept = &imapimport.Mailbox{Messages: []imapimport.Message{twin}}
 	if copies, others := seen.splitKept(target); len(copies) != 0 || len(others) != 1 {
 		t.Errorf("beside the copy: got the copies %v and the others %v", copies, others)
 	}
@@ -84,7 +84,7 @@ func TestTwinsAreNoCopies(t *testing.T) {
 	if copies, others := seen.splitKept(target); len(copies) != 1 || len(others) != 0 {
 		t.Errorf("alone: got the copies %v and the others %v", copies, others)
 	}
-	target.boxes[0].Messages = []remote.Message{twin}
+	target.boxes[0].Messages = []imapimport.Message{twin}
 	if got := describeForeign(seen.findForeign(target.boxes, true)); got != "INBOX.Lists, UID 10" {
 		t.Errorf("in the built-in store, before the original is copied: got %q", got)
 	}

@@ -19,14 +19,14 @@ import (
 	"github.com/emersion/go-imap/v2/imapclient"
 	"github.com/rs/zerolog"
 
-	"github.com/starling-mail/starling/admin"
-	"github.com/starling-mail/starling/config"
-	"github.com/starling-mail/starling/internal/diagnosis/status"
+	"github.com/starling-mail/starling/internal/admin"
+	"github.com/starling-mail/starling/internal/config"
+	"github.com/starling-mail/starling/internal/mailstore"
 	"github.com/starling-mail/starling/internal/node"
+	"github.com/starling-mail/starling/internal/status"
 	"github.com/starling-mail/starling/internal/testsupport/rawclient"
+	"github.com/starling-mail/starling/internal/transfer"
 	"github.com/starling-mail/starling/mailbox"
-	"github.com/starling-mail/starling/mailstore"
-	"github.com/starling-mail/starling/transfer"
 )
 
 const siteKeys = `

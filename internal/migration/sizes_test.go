@@ -6,16 +6,16 @@ import (
 	"regexp"
 	"testing"
 
+	"github.com/starling-mail/starling/internal/transfer/imapimport"
 	"github.com/starling-mail/starling/mailbox"
-	"github.com/starling-mail/starling/transfer/remote"
 )
 
 const oddText = "a\r\r\nb\rc\r\n"
 
 // inboxOfSize returns the inventory of accountWith, for one message of this size.
 func inboxOfSize(size int) inventory {
-	messages := []remote.Message{{UID: 1, Size: int64(size)}}
-	return inventory{boxes: []remote.Mailbox{{Name: mailbox.Inbox, UIDValidity: 7, Messages: messages}}}
+	messages := []imapimport.Message{{UID: 1, Size: int64(size)}}
+	return inventory{boxes: []imapimport.Mailbox{{Name: mailbox.Inbox, UIDValidity: 7, Messages: messages}}}
 }
 
 func TestCopyWithOtherSize(t *testing.T) {

@@ -7,8 +7,8 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/starling-mail/starling/internal/admin/migrationplan"
 	"github.com/starling-mail/starling/internal/migration/identity"
-	"github.com/starling-mail/starling/internal/migration/plan"
 )
 
 var errRefusedStep = errors.New("the step is refused")
@@ -49,12 +49,12 @@ func TestStepsOfMigration(t *testing.T) {
 			must(t, err)
 			s.t.Cleanup(func() { lock.Close() })
 		}, "", "still running"},
-		"the claim is refused": {func(s *scriptedRun) { s.refused = plan.Claim }, "", errRefusedStep.Error()},
+		"the claim is refused": {func(s *scriptedRun) { s.refused = migrationplan.Claim }, "", errRefusedStep.Error()},
 		"the copy has new UIDs": {func(s *scriptedRun) {
 			s.at(copied, s.target, inboxWith(8, ""))
 		}, copied, "--allow-new-uids"},
 		"the copy cannot be read": {func(s *scriptedRun) { s.at(copied, s.target, unreadable) }, copied, "cannot be read"},
-		"the pause is refused":    {func(s *scriptedRun) { s.refused = plan.Pause }, copied, "cannot be paused"},
+		"the pause is refused":    {func(s *scriptedRun) { s.refused = migrationplan.Pause }, copied, "cannot be paused"},
 		"mail reaches the target before the last copy": {func(s *scriptedRun) {
 			s.at(paused, s.target, inboxWith(7, "", ""))
 		}, paused, "a copy would delete it"},
@@ -65,9 +65,9 @@ func TestStepsOfMigration(t *testing.T) {
 			s.at(lastCopy, s.target, inboxWith(7, `\Seen`))
 		}, lastCopy + " copy", "differs"},
 		"the record cannot be written": {func(s *scriptedRun) {
-			must(t, os.Mkdir(s.path(plan.SwitchExtension), 0o700))
-		}, lastCopy, plan.SwitchExtension},
-		"the answer to the switch is lost": {func(s *scriptedRun) { s.refused = plan.Switch }, lastCopy, "outcome of the switch is unknown"},
+			must(t, os.Mkdir(s.path(migrationplan.SwitchExtension), 0o700))
+		}, lastCopy, migrationplan.SwitchExtension},
+		"the answer to the switch is lost": {func(s *scriptedRun) { s.refused = migrationplan.Switch }, lastCopy, "outcome of the switch is unknown"},
 	} {
 		t.Run(name, func(t *testing.T) {
 			s := newCopyingRun(t)
@@ -170,7 +170,7 @@ func TestDryRunChangesNothing(t *testing.T) {
 // TestCopyOfEarlierReleaseIsUnproven: the file of an older attempt does not have what 0.7.0 has copied since.
 func TestCopyOfEarlierReleaseIsUnproven(t *testing.T) {
 	s := newCopyingRun(t)
-	s.refused = plan.Pause
+	s.refused = migrationplan.Pause
 	s.plan.Claimed = true
 	must(t, os.WriteFile(s.path(".seen"), nil, 0o600))
 	for _, inherited := range []bool{false, true} {

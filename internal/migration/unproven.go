@@ -17,11 +17,11 @@ import (
 
 	"github.com/starling-mail/starling/internal/base/atomicfile"
 	"github.com/starling-mail/starling/internal/base/display"
+	"github.com/starling-mail/starling/internal/mailstore"
+	"github.com/starling-mail/starling/internal/proxy/imapclient"
+	"github.com/starling-mail/starling/internal/transfer"
+	"github.com/starling-mail/starling/internal/transfer/imapimport"
 	"github.com/starling-mail/starling/mailbox"
-	"github.com/starling-mail/starling/mailstore"
-	"github.com/starling-mail/starling/mailstore/upstream/conn"
-	"github.com/starling-mail/starling/transfer"
-	"github.com/starling-mail/starling/transfer/remote"
 )
 
 // Release 0.7.0 has not recorded which messages it copied. If the user has deleted one since, the target
@@ -34,7 +34,7 @@ const unprovenExtension = ".kept"
 // splitUnproven divides foreign mail. The source has had the UID of an unproven copy, or lacks its mailbox.
 func splitUnproven(list []messageRef, source inventory) (foreign, unproven []messageRef) {
 	for _, m := range list {
-		hasOriginal := slices.ContainsFunc(source.boxes, func(b remote.Mailbox) bool { return b.UIDValidity == m.uidValidity })
+		hasOriginal := slices.ContainsFunc(source.boxes, func(b imapimport.Mailbox) bool { return b.UIDValidity == m.uidValidity })
 		if source.hasExpunged(m) || !hasOriginal && m.mailbox != mailbox.Inbox {
 			unproven = append(unproven, m)
 		} else {
@@ -65,8 +65,8 @@ func (r *run) saveUnproven(ctx context.Context) error {
 			return err
 		}
 		delete(unread, m)
-		message := remote.Message{UID: m.uid, Size: m.Size, Received: time.Unix(m.Received, 0)}
-		return r.seen.add(remote.Mailbox{Name: m.mailbox, UIDValidity: m.uidValidity, Messages: []remote.Message{message}})
+		message := imapimport.Message{UID: m.uid, Size: m.Size, Received: time.Unix(m.Received, 0)}
+		return r.seen.add(imapimport.Mailbox{Name: m.mailbox, UIDValidity: m.uidValidity, Messages: []imapimport.Message{message}})
 	})
 	if err == nil && len(unread) > 0 {
 		err = fmt.Errorf("the target has not sent %s", display.Count(len(unread), "message"))
@@ -220,13 +220,13 @@ func (a *account) addToKept(ctx context.Context, saved []savedMail) (*LateMail, 
 	if personal := c.Namespaces().Personal; len(personal) > 0 {
 		name = personal[0].Name + name
 	}
-	if err := conn.IgnoreRefusal(c.Do(ctx, &conn.Create{Mailbox: name}, &conn.Subscribe{Mailbox: name})); err != nil { // it may exist
+	if err := imapclient.IgnoreRefusal(c.Do(ctx, &imapclient.Create{Mailbox: name}, &imapclient.Subscribe{Mailbox: name})); err != nil { // it may exist
 		return nil, err
 	}
 	var uids imap.UIDSet
 	for _, m := range saved {
 		err := m.withText(func(text io.Reader) error {
-			add := conn.Append{Mailbox: name, Messages: []conn.Message{{Received: time.Unix(m.Received, 0), Size: m.Size, Body: text}}}
+			add := imapclient.Append{Mailbox: name, Messages: []imapclient.Message{{Received: time.Unix(m.Received, 0), Size: m.Size, Body: text}}}
 			err := c.Do(ctx, &add)
 			uids.AddSet(add.UIDs)
 			return err

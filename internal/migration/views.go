@@ -7,8 +7,8 @@ import (
 	"slices"
 	"strings"
 
+	"github.com/starling-mail/starling/internal/transfer/imapimport"
 	"github.com/starling-mail/starling/mailbox"
-	"github.com/starling-mail/starling/transfer/remote"
 )
 
 // A view is a mailbox such as \All or \Flagged, which claims to show only messages of other mailboxes. A
@@ -16,16 +16,16 @@ import (
 
 // leaveOutViews removes the views from both inventories whose messages are all in other mailboxes.
 func (r *run) leaveOutViews(ctx context.Context, source, target *inventory) error {
-	wasCopied := func(view remote.Mailbox) bool { // the copier decides what it copies
-		isCopy := func(b remote.Mailbox) bool { return isNamesake(view, b) && !b.View && len(b.Messages) > 0 }
+	wasCopied := func(view imapimport.Mailbox) bool { // the copier decides what it copies
+		isCopy := func(b imapimport.Mailbox) bool { return isNamesake(view, b) && !b.View && len(b.Messages) > 0 }
 		return !r.plan.Target.IsLocal() && slices.ContainsFunc(target.boxes, isCopy)
 	}
 	if err := r.source.leaveOutViews(ctx, source, wasCopied); err != nil {
 		return fmt.Errorf("the account at the source cannot be read: %w", err)
 	}
 	r.result.LeftOut = source.views
-	hasOriginal := func(view remote.Mailbox) bool {
-		return slices.ContainsFunc(source.boxes, func(b remote.Mailbox) bool { return isNamesake(view, b) })
+	hasOriginal := func(view imapimport.Mailbox) bool {
+		return slices.ContainsFunc(source.boxes, func(b imapimport.Mailbox) bool { return isNamesake(view, b) })
 	}
 	if err := r.target.leaveOutViews(ctx, target, hasOriginal); err != nil {
 		return fmt.Errorf("the account at the target cannot be read: %w", err)
@@ -33,13 +33,13 @@ func (r *run) leaveOutViews(ctx context.Context, source, target *inventory) erro
 	return nil
 }
 
-func isNamesake(a, b remote.Mailbox) bool { return a.LocalName == b.LocalName || a.Path == b.Path }
+func isNamesake(a, b imapimport.Mailbox) bool { return a.LocalName == b.LocalName || a.Path == b.Path }
 
 // leaveOutViews moves views from v.boxes to v.views, except those for which stays is true.
-func (a *account) leaveOutViews(ctx context.Context, v *inventory, stays func(remote.Mailbox) bool) error {
-	var views []remote.Mailbox
+func (a *account) leaveOutViews(ctx context.Context, v *inventory, stays func(imapimport.Mailbox) bool) error {
+	var views []imapimport.Mailbox
 	for _, b := range v.boxes {
-		isChild := func(other remote.Mailbox) bool {
+		isChild := func(other imapimport.Mailbox) bool {
 			return b.Delimiter != "" && strings.HasPrefix(other.Name, b.Name+b.Delimiter)
 		}
 		mayBeView := b.View && len(b.Messages) > 0 && b.LocalName != mailbox.Inbox // the user may want an empty one
@@ -48,9 +48,9 @@ func (a *account) leaveOutViews(ctx context.Context, v *inventory, stays func(re
 		}
 	}
 	// The largest one comes last, since it may have the only other copy of a message.
-	slices.SortStableFunc(views, func(a, b remote.Mailbox) int { return len(a.Messages) - len(b.Messages) })
+	slices.SortStableFunc(views, func(a, b imapimport.Mailbox) int { return len(a.Messages) - len(b.Messages) })
 	for _, view := range views {
-		others := slices.DeleteFunc(slices.Clone(v.boxes), func(b remote.Mailbox) bool { return b.Name == view.Name })
+		others := slices.DeleteFunc(slices.Clone(v.boxes), func(b imapimport.Mailbox) bool { return b.Name == view.Name })
 		redundant, err := a.isRedundant(ctx, view, others)
 		if err != nil {
 			return err
@@ -64,7 +64,7 @@ func (a *account) leaveOutViews(ctx context.Context, v *inventory, stays func(re
 }
 
 // isRedundant reports whether all messages of a view are in other mailboxes.
-func (a *account) isRedundant(ctx context.Context, view remote.Mailbox, others []remote.Mailbox) (bool, error) {
+func (a *account) isRedundant(ctx context.Context, view imapimport.Mailbox, others []imapimport.Mailbox) (bool, error) {
 	if len(view.Messages) < view.Exists {
 		return false, nil
 	}
@@ -81,7 +81,7 @@ func (a *account) isRedundant(ctx context.Context, view remote.Mailbox, others [
 	stillThere := map[messageRef]bool{}
 	var elsewhere []messageRef
 	for _, b := range later {
-		if slices.ContainsFunc(others, func(other remote.Mailbox) bool { return other.Name == b.Name }) {
+		if slices.ContainsFunc(others, func(other imapimport.Mailbox) bool { return other.Name == b.Name }) {
 			elsewhere = append(elsewhere, refsOf(b)...)
 			continue
 		}

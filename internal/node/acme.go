@@ -10,11 +10,11 @@ import (
 
 	"github.com/rs/zerolog"
 
-	"github.com/starling-mail/starling/acme"
-	"github.com/starling-mail/starling/config"
-	"github.com/starling-mail/starling/internal/base/cafile"
 	"github.com/starling-mail/starling/internal/base/pause"
 	"github.com/starling-mail/starling/internal/certificates"
+	"github.com/starling-mail/starling/internal/certificates/acme"
+	"github.com/starling-mail/starling/internal/config"
+	"github.com/starling-mail/starling/internal/network/cafile"
 	"github.com/starling-mail/starling/mailbox"
 )
 

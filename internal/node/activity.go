@@ -5,9 +5,9 @@ import (
 	"slices"
 	"time"
 
-	"github.com/starling-mail/starling/internal/diagnosis/status"
-	"github.com/starling-mail/starling/internal/peers/connections"
-	"github.com/starling-mail/starling/internal/peers/nodemsg"
+	"github.com/starling-mail/starling/internal/admin/connections"
+	"github.com/starling-mail/starling/internal/format/nodemsg"
+	"github.com/starling-mail/starling/internal/status"
 )
 
 // journalWait is short, because the overview must still appear while a node hangs.

@@ -9,7 +9,7 @@ import (
 	"testing"
 	"time"
 
-	"github.com/starling-mail/starling/internal/diagnosis/status"
+	"github.com/starling-mail/starling/internal/status"
 	"github.com/starling-mail/starling/internal/testsupport/testwait"
 )
 

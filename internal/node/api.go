@@ -5,8 +5,8 @@ import (
 	"crypto/tls"
 	"net"
 
-	"github.com/starling-mail/starling/config"
-	"github.com/starling-mail/starling/internal/httpapi"
+	"github.com/starling-mail/starling/internal/admin/httpapi"
+	"github.com/starling-mail/starling/internal/config"
 )
 
 // protocolAPI is the protocol of the listener for control panels and scripts.

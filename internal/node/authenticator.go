@@ -4,10 +4,10 @@ import (
 	"cmp"
 	"context"
 
-	"github.com/starling-mail/starling/auth"
-	"github.com/starling-mail/starling/config"
 	"github.com/starling-mail/starling/eventbus"
-	"github.com/starling-mail/starling/internal/peers/logins"
+	"github.com/starling-mail/starling/internal/auth"
+	"github.com/starling-mail/starling/internal/auth/sharedlogins"
+	"github.com/starling-mail/starling/internal/config"
 	"github.com/starling-mail/starling/internal/proxy/passthrough"
 	"github.com/starling-mail/starling/mailbox"
 )
@@ -70,11 +70,11 @@ func (n *Node) forgetLogins(user string) {
 	}
 }
 
-func newLoginMemory(c *config.Auth) *logins.Memory {
+func newLoginMemory(c *config.Auth) *sharedlogins.Memory {
 	if c.CacheLife == 0 {
-		return logins.New(0, c.ThrottleKnown)
+		return sharedlogins.New(0, c.ThrottleKnown)
 	}
-	return logins.New(c.RememberPasswords, c.ThrottleKnown)
+	return sharedlogins.New(c.RememberPasswords, c.ThrottleKnown)
 }
 
 // Normalizer returns the configured rules for the names of users.
@@ -95,7 +95,7 @@ func newNormalizer(c *config.Config, current func() *config.Config) (*auth.Norma
 // Hasher returns the configured way to hash passwords.
 func Hasher(c *config.Config) (*auth.Hasher, error) { return newHasher(c, nil) }
 
-func newHasher(c *config.Config, memory *logins.Memory) (*auth.Hasher, error) {
+func newHasher(c *config.Config, memory *sharedlogins.Memory) (*auth.Hasher, error) {
 	iterations := 0
 	if c.Auth.PasswordHash == config.HashSCRAM {
 		iterations = c.Auth.SCRAMIterations

@@ -13,8 +13,8 @@ import (
 
 	"github.com/rs/zerolog"
 
-	"github.com/starling-mail/starling/blob"
 	"github.com/starling-mail/starling/e2e/testhost"
+	"github.com/starling-mail/starling/internal/mailstore/blob"
 	"github.com/starling-mail/starling/mailbox"
 )
 

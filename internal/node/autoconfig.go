@@ -7,8 +7,8 @@ import (
 	"net"
 	"strconv"
 
-	"github.com/starling-mail/starling/autoconfig"
-	"github.com/starling-mail/starling/config"
+	"github.com/starling-mail/starling/internal/config"
+	"github.com/starling-mail/starling/internal/frontend/autoconfig"
 )
 
 // protocolAutoconfig is the protocol of the listener that tells mail clients their settings.

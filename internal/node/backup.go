@@ -7,11 +7,11 @@ import (
 
 	"github.com/rs/zerolog"
 
-	"github.com/starling-mail/starling/config"
-	"github.com/starling-mail/starling/internal/storage/cleanup"
+	"github.com/starling-mail/starling/internal/config"
+	"github.com/starling-mail/starling/internal/mailstore"
+	"github.com/starling-mail/starling/internal/mailstore/cleanup"
+	"github.com/starling-mail/starling/internal/mailstore/sqlite"
 	"github.com/starling-mail/starling/mailbox"
-	"github.com/starling-mail/starling/mailstore"
-	"github.com/starling-mail/starling/mailstore/sqlite"
 )
 
 // ErrLostLog is wrapped by the error of BackupFolder.Restore if it has restored all but the last changes.

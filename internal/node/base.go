@@ -6,9 +6,9 @@ import (
 
 	"github.com/rs/zerolog"
 
-	"github.com/starling-mail/starling/config"
 	"github.com/starling-mail/starling/eventbus"
-	"github.com/starling-mail/starling/internal/eventlisteners"
+	"github.com/starling-mail/starling/internal/config"
+	"github.com/starling-mail/starling/internal/events/eventlisteners"
 	"github.com/starling-mail/starling/internal/frontend"
 	"github.com/starling-mail/starling/mailbox"
 )

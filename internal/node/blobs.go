@@ -11,12 +11,12 @@ import (
 	"os"
 	"path/filepath"
 
-	"github.com/starling-mail/starling/blob"
-	"github.com/starling-mail/starling/blob/fs"
-	"github.com/starling-mail/starling/blob/s3"
-	"github.com/starling-mail/starling/config"
 	"github.com/starling-mail/starling/internal/base/atomicfile"
-	"github.com/starling-mail/starling/internal/base/cafile"
+	"github.com/starling-mail/starling/internal/config"
+	"github.com/starling-mail/starling/internal/mailstore/blob"
+	"github.com/starling-mail/starling/internal/mailstore/blob/fs"
+	"github.com/starling-mail/starling/internal/mailstore/blob/s3"
+	"github.com/starling-mail/starling/internal/network/cafile"
 )
 
 // openBlobs opens the storage for large bodies: the object store, the directory that the cluster

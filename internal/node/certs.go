@@ -4,9 +4,9 @@ import (
 	"context"
 	"time"
 
-	"github.com/starling-mail/starling/admin/monitor"
+	"github.com/starling-mail/starling/internal/admin/monitor"
 	"github.com/starling-mail/starling/internal/base/pause"
-	"github.com/starling-mail/starling/internal/diagnosis/status"
+	"github.com/starling-mail/starling/internal/status"
 )
 
 // reloadCertificates reads the certificates again. Connected clients keep the old ones.

@@ -13,14 +13,14 @@ import (
 	"testing"
 	"time"
 
-	"github.com/starling-mail/starling/admin"
-	"github.com/starling-mail/starling/config"
 	"github.com/starling-mail/starling/imapserver"
+	"github.com/starling-mail/starling/internal/admin"
 	"github.com/starling-mail/starling/internal/certificates"
+	"github.com/starling-mail/starling/internal/config"
 	"github.com/starling-mail/starling/internal/proxy"
+	"github.com/starling-mail/starling/internal/proxy/imapclient"
 	"github.com/starling-mail/starling/internal/testsupport/rawclient"
 	"github.com/starling-mail/starling/internal/testsupport/testwait"
-	"github.com/starling-mail/starling/mailstore/upstream/conn"
 )
 
 const (
@@ -285,7 +285,7 @@ func TestCustomGreeting(t *testing.T) {
 	check("managesieve", "OK", `OK "Hello"`)
 	check("submission", "220", "220 test.example ESMTP Hello")
 
-	dialer := conn.Dialer{Addr: s.Addresses()["imap"], Security: conn.Plain, Limits: conn.DefaultLimits()}
+	dialer := imapclient.Dialer{Addr: s.Addresses()["imap"], Security: imapclient.Plain, Limits: imapclient.DefaultLimits()}
 	c, err := dialer.Dial(t.Context())
 	s.must(err)
 	defer c.Close()

@@ -5,11 +5,11 @@ import (
 	"net/netip"
 	"time"
 
-	"github.com/starling-mail/starling/admin"
-	"github.com/starling-mail/starling/auth"
 	"github.com/starling-mail/starling/imapserver"
+	"github.com/starling-mail/starling/internal/admin"
+	"github.com/starling-mail/starling/internal/admin/connections"
+	"github.com/starling-mail/starling/internal/auth"
 	"github.com/starling-mail/starling/internal/base/pause"
-	"github.com/starling-mail/starling/internal/peers/connections"
 	"github.com/starling-mail/starling/internal/proxy/health"
 	"github.com/starling-mail/starling/mailbox"
 )

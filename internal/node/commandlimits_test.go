@@ -3,8 +3,8 @@ package node
 import (
 	"testing"
 
-	"github.com/starling-mail/starling/config"
-	"github.com/starling-mail/starling/imapserver/wire"
+	"github.com/starling-mail/starling/internal/config"
+	"github.com/starling-mail/starling/internal/format/imapwire"
 )
 
 // TestExplicitCommandLimits: a value in the file counts as chosen, even if it equals the default.
@@ -21,7 +21,7 @@ func TestExplicitCommandLimits(t *testing.T) {
 		if err != nil {
 			t.Fatal(err)
 		}
-		want := wire.DefaultLimits()
+		want := imapwire.DefaultLimits()
 		want.ExplicitLine = test.line
 		want.ExplicitCommand = test.command
 		if got := settings(c).Command; got != want {

@@ -8,9 +8,9 @@ import (
 	"net"
 	"net/netip"
 
-	"github.com/starling-mail/starling/auth"
-	"github.com/starling-mail/starling/config"
-	"github.com/starling-mail/starling/console"
+	"github.com/starling-mail/starling/internal/admin/console"
+	"github.com/starling-mail/starling/internal/auth"
+	"github.com/starling-mail/starling/internal/config"
 	"github.com/starling-mail/starling/mailbox"
 )
 

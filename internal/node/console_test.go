@@ -12,8 +12,8 @@ import (
 
 	"github.com/rs/zerolog"
 
-	"github.com/starling-mail/starling/config"
-	"github.com/starling-mail/starling/internal/sievescripts"
+	"github.com/starling-mail/starling/internal/admin/sievescripts"
+	"github.com/starling-mail/starling/internal/config"
 )
 
 // TestConsoleLearnsOfSieve: the console learns by this field that another node has scripts.

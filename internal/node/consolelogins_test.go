@@ -5,7 +5,7 @@ import (
 	"os"
 	"testing"
 
-	"github.com/starling-mail/starling/admin"
+	"github.com/starling-mail/starling/internal/admin"
 	"github.com/starling-mail/starling/mailbox"
 )
 

@@ -5,7 +5,7 @@ import (
 	"sync"
 
 	"github.com/starling-mail/starling/internal/base/optional"
-	"github.com/starling-mail/starling/mailstore"
+	"github.com/starling-mail/starling/internal/mailstore"
 )
 
 // databaseIdentities returns status.StoreFacts.Identities.

@@ -7,10 +7,10 @@ import (
 	"testing"
 
 	"github.com/starling-mail/starling/cluster"
-	"github.com/starling-mail/starling/config"
+	"github.com/starling-mail/starling/e2e/pgtest"
+	"github.com/starling-mail/starling/internal/config"
 	"github.com/starling-mail/starling/internal/testsupport/testwait"
 	"github.com/starling-mail/starling/mailbox"
-	"github.com/starling-mail/starling/mailstore/postgres/pgtest"
 )
 
 // startPostgres starts a server, and returns it with a function that creates a database.

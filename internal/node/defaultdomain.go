@@ -7,9 +7,9 @@ import (
 	"sync"
 	"time"
 
-	"github.com/starling-mail/starling/config"
+	"github.com/starling-mail/starling/internal/config"
+	"github.com/starling-mail/starling/internal/mailstore"
 	"github.com/starling-mail/starling/mailbox"
-	"github.com/starling-mail/starling/mailstore"
 )
 
 // wrongDefaultDomain returns the reason to suspect that an address has no user only because of

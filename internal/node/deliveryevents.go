@@ -5,13 +5,13 @@ import (
 	"strings"
 	"time"
 
-	"github.com/starling-mail/starling/config"
-	"github.com/starling-mail/starling/internal/newmail"
-	"github.com/starling-mail/starling/lmtp"
+	"github.com/starling-mail/starling/internal/config"
+	"github.com/starling-mail/starling/internal/events/newmail"
+	"github.com/starling-mail/starling/internal/events/webhook"
+	"github.com/starling-mail/starling/internal/format/message"
+	"github.com/starling-mail/starling/internal/lmtp"
+	"github.com/starling-mail/starling/internal/mailstore"
 	"github.com/starling-mail/starling/mailbox"
-	"github.com/starling-mail/starling/mailstore"
-	"github.com/starling-mail/starling/message"
-	"github.com/starling-mail/starling/webhook"
 )
 
 // deliveryEvents publishes an event for each delivery to a backend that a webhook or a listener wants.

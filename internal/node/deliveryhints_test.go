@@ -7,8 +7,8 @@ import (
 
 	"github.com/starling-mail/starling/cluster"
 	"github.com/starling-mail/starling/eventbus"
+	"github.com/starling-mail/starling/internal/proxy/upstream"
 	"github.com/starling-mail/starling/mailbox"
-	"github.com/starling-mail/starling/mailstore/upstream"
 )
 
 // TestOnlyAcceptedMailIsHinted: mail that is held back releases a route each second.

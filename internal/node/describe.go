@@ -6,9 +6,9 @@ import (
 	"slices"
 	"strings"
 
-	"github.com/starling-mail/starling/admin/monitor"
-	"github.com/starling-mail/starling/console"
-	"github.com/starling-mail/starling/internal/peers/connections"
+	"github.com/starling-mail/starling/internal/admin/connections"
+	"github.com/starling-mail/starling/internal/admin/console"
+	"github.com/starling-mail/starling/internal/admin/monitor"
 )
 
 // describeAll asks all nodes to describe themselves. unanswered has only members, because the

@@ -10,10 +10,10 @@ import (
 	"strings"
 	"time"
 
-	"github.com/starling-mail/starling/config"
 	"github.com/starling-mail/starling/internal/base/display"
-	"github.com/starling-mail/starling/internal/base/hostport"
-	"github.com/starling-mail/starling/internal/proxy/addresses"
+	"github.com/starling-mail/starling/internal/config"
+	"github.com/starling-mail/starling/internal/network/hostport"
+	"github.com/starling-mail/starling/internal/proxy/deadaddresses"
 	"github.com/starling-mail/starling/internal/proxy/director"
 	"github.com/starling-mail/starling/internal/proxy/placement"
 )
@@ -164,7 +164,7 @@ func poolNameWarnings(c *config.Config) (list []string) {
 	for _, u := range c.Upstreams {
 		for _, server := range u.ServerAddresses() {
 			host := hostport.Host(server)
-			found, severalMachines, _ := addresses.LookUp(ctx, host) // connections report an error
+			found, severalMachines, _ := deadaddresses.LookUp(ctx, host) // connections report an error
 			if severalMachines {
 				const text = "upstream %s: the server %s has the addresses %s, but counts as one machine: list each machine in servers"
 				list = append(list, fmt.Sprintf(text, u.Name, host, display.Enumerate(found)))

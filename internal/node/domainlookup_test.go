@@ -4,7 +4,7 @@ import (
 	"fmt"
 	"testing"
 
-	"github.com/starling-mail/starling/auth/source"
+	"github.com/starling-mail/starling/internal/auth/source"
 	"github.com/starling-mail/starling/mailbox"
 )
 

@@ -4,8 +4,8 @@ import (
 	"context"
 	"net"
 
-	"github.com/starling-mail/starling/config"
-	"github.com/starling-mail/starling/internal/frontend/drain"
+	"github.com/starling-mail/starling/internal/admin/drain"
+	"github.com/starling-mail/starling/internal/config"
 )
 
 func (s *Server) newDrainer() *drain.Drainer {

@@ -7,9 +7,9 @@ import (
 	"testing"
 	"time"
 
-	"github.com/starling-mail/starling/admin"
-	"github.com/starling-mail/starling/config"
 	"github.com/starling-mail/starling/e2e/testhost"
+	"github.com/starling-mail/starling/internal/admin"
+	"github.com/starling-mail/starling/internal/config"
 	"github.com/starling-mail/starling/mailbox"
 )
 

@@ -2,8 +2,8 @@ package node
 
 import (
 	"github.com/starling-mail/starling/imapserver"
-	"github.com/starling-mail/starling/internal/base/ending"
 	"github.com/starling-mail/starling/internal/frontend"
+	"github.com/starling-mail/starling/internal/frontend/ending"
 	"github.com/starling-mail/starling/internal/proxy/passthrough"
 	"github.com/starling-mail/starling/mailbox"
 )

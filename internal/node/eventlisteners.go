@@ -6,9 +6,9 @@ import (
 	"errors"
 
 	"github.com/starling-mail/starling/eventbus"
-	"github.com/starling-mail/starling/internal/eventlisteners"
+	"github.com/starling-mail/starling/internal/events/eventlisteners"
+	"github.com/starling-mail/starling/internal/proxy/upstream"
 	"github.com/starling-mail/starling/mailbox"
-	"github.com/starling-mail/starling/mailstore/upstream"
 )
 
 // This file serves the listeners of package server.

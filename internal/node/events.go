@@ -11,15 +11,15 @@ import (
 	"sync"
 	"time"
 
-	"github.com/starling-mail/starling/admin/monitor"
-	"github.com/starling-mail/starling/auth"
-	"github.com/starling-mail/starling/config"
 	"github.com/starling-mail/starling/eventbus"
-	"github.com/starling-mail/starling/eventbus/durable"
-	"github.com/starling-mail/starling/internal/base/cafile"
+	"github.com/starling-mail/starling/internal/admin/monitor"
+	"github.com/starling-mail/starling/internal/auth"
+	"github.com/starling-mail/starling/internal/config"
+	"github.com/starling-mail/starling/internal/events/durable"
+	"github.com/starling-mail/starling/internal/events/webhook"
+	"github.com/starling-mail/starling/internal/mailstore"
+	"github.com/starling-mail/starling/internal/network/cafile"
 	"github.com/starling-mail/starling/mailbox"
-	"github.com/starling-mail/starling/mailstore"
-	"github.com/starling-mail/starling/webhook"
 )
 
 // webhookGroup is the prefix of the names of the durable groups for webhooks.

@@ -13,11 +13,11 @@ import (
 
 	"github.com/rs/zerolog"
 
-	"github.com/starling-mail/starling/auth"
+	"github.com/starling-mail/starling/e2e/upstreamtest"
+	"github.com/starling-mail/starling/internal/auth"
+	"github.com/starling-mail/starling/internal/events/webhook"
+	"github.com/starling-mail/starling/internal/mailstore"
 	"github.com/starling-mail/starling/mailbox"
-	"github.com/starling-mail/starling/mailstore"
-	"github.com/starling-mail/starling/mailstore/upstream/upstreamtest"
-	"github.com/starling-mail/starling/webhook"
 )
 
 // TestUpstreamWebhook: a webhook gets the changes on a backend, with the names of the user and

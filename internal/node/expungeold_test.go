@@ -9,11 +9,11 @@ import (
 
 	"github.com/rs/zerolog"
 
-	"github.com/starling-mail/starling/admin"
-	"github.com/starling-mail/starling/config"
+	"github.com/starling-mail/starling/internal/admin"
+	"github.com/starling-mail/starling/internal/config"
+	"github.com/starling-mail/starling/internal/mailstore"
+	"github.com/starling-mail/starling/internal/mailstore/memory"
 	"github.com/starling-mail/starling/mailbox"
-	"github.com/starling-mail/starling/mailstore"
-	"github.com/starling-mail/starling/mailstore/memory"
 )
 
 // TestExpungeOld: only mailboxes with the setting expunge lose their old messages.

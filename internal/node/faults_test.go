@@ -11,7 +11,7 @@ import (
 
 	"github.com/rs/zerolog"
 
-	"github.com/starling-mail/starling/config"
+	"github.com/starling-mail/starling/internal/config"
 	"github.com/starling-mail/starling/mailbox"
 )
 

@@ -10,9 +10,9 @@ import (
 	"testing"
 	"time"
 
-	"github.com/starling-mail/starling/admin"
-	"github.com/starling-mail/starling/internal/newmail/push"
-	"github.com/starling-mail/starling/internal/oauth/grant"
+	"github.com/starling-mail/starling/internal/admin"
+	"github.com/starling-mail/starling/internal/events/push"
+	"github.com/starling-mail/starling/internal/proxy/oauth/grant"
 	"github.com/starling-mail/starling/internal/testsupport/testwait"
 	"github.com/starling-mail/starling/mailbox"
 )

@@ -8,11 +8,11 @@ import (
 	"sync"
 	"time"
 
-	"github.com/starling-mail/starling/config"
-	"github.com/starling-mail/starling/eventbus/durable"
 	"github.com/starling-mail/starling/internal/base/pause"
-	"github.com/starling-mail/starling/mailstore"
-	"github.com/starling-mail/starling/mailstore/routed"
+	"github.com/starling-mail/starling/internal/config"
+	"github.com/starling-mail/starling/internal/events/durable"
+	"github.com/starling-mail/starling/internal/mailstore"
+	"github.com/starling-mail/starling/internal/mailstore/routed"
 )
 
 const (

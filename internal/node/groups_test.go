@@ -13,14 +13,14 @@ import (
 
 	"github.com/rs/zerolog"
 
-	"github.com/starling-mail/starling/config"
-	"github.com/starling-mail/starling/eventbus/durable"
+	"github.com/starling-mail/starling/internal/config"
+	"github.com/starling-mail/starling/internal/events/durable"
+	"github.com/starling-mail/starling/internal/events/webhook"
+	"github.com/starling-mail/starling/internal/mailstore"
+	"github.com/starling-mail/starling/internal/mailstore/memory"
+	"github.com/starling-mail/starling/internal/mailstore/routed"
+	"github.com/starling-mail/starling/internal/proxy/upstream"
 	"github.com/starling-mail/starling/internal/testsupport/testwait"
-	"github.com/starling-mail/starling/mailstore"
-	"github.com/starling-mail/starling/mailstore/memory"
-	"github.com/starling-mail/starling/mailstore/routed"
-	"github.com/starling-mail/starling/mailstore/upstream"
-	"github.com/starling-mail/starling/webhook"
 )
 
 // TestStoppingProxySendsWebhooks has an upload that ends only after the stop has begun.

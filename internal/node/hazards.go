@@ -5,11 +5,11 @@ import (
 	"io/fs"
 	"time"
 
-	"github.com/starling-mail/starling/config"
 	"github.com/starling-mail/starling/internal/base/textfile"
-	"github.com/starling-mail/starling/internal/diagnosis/status"
-	"github.com/starling-mail/starling/internal/storage/cleanup"
-	"github.com/starling-mail/starling/mailstore"
+	"github.com/starling-mail/starling/internal/config"
+	"github.com/starling-mail/starling/internal/mailstore"
+	"github.com/starling-mail/starling/internal/mailstore/cleanup"
+	"github.com/starling-mail/starling/internal/status"
 )
 
 // deferralWindow is how long the status names the cause of deferred mail. It spans the first retry

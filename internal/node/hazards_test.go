@@ -8,7 +8,7 @@ import (
 
 	"github.com/rs/zerolog"
 
-	"github.com/starling-mail/starling/internal/diagnosis/status"
+	"github.com/starling-mail/starling/internal/status"
 )
 
 // TestHazardsOfRetentionAndBackups: the node starts with "6m", and reports it and vanished backups.

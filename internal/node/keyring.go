@@ -13,12 +13,12 @@ import (
 	"syscall"
 	"time"
 
-	"github.com/starling-mail/starling/admin"
 	"github.com/starling-mail/starling/cluster"
-	"github.com/starling-mail/starling/config"
+	"github.com/starling-mail/starling/internal/admin"
 	"github.com/starling-mail/starling/internal/base/atomicfile"
 	"github.com/starling-mail/starling/internal/base/pause"
 	"github.com/starling-mail/starling/internal/base/textfile"
+	"github.com/starling-mail/starling/internal/config"
 	"github.com/starling-mail/starling/mailbox"
 )
 

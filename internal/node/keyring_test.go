@@ -6,8 +6,8 @@ import (
 	"reflect"
 	"testing"
 
-	"github.com/starling-mail/starling/admin"
 	"github.com/starling-mail/starling/cluster"
+	"github.com/starling-mail/starling/internal/admin"
 )
 
 func TestDescribeKeys(t *testing.T) {

@@ -6,7 +6,7 @@ import (
 	"testing"
 
 	"github.com/starling-mail/starling/cluster"
-	"github.com/starling-mail/starling/config"
+	"github.com/starling-mail/starling/internal/config"
 	"github.com/starling-mail/starling/internal/testsupport/testwait"
 )
 

@@ -7,7 +7,7 @@ import (
 	"syscall"
 	"testing"
 
-	"github.com/starling-mail/starling/config"
+	"github.com/starling-mail/starling/internal/config"
 )
 
 func TestListenOnTakenPath(t *testing.T) {

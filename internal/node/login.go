@@ -18,17 +18,17 @@ import (
 	"github.com/rs/zerolog"
 	"golang.org/x/sync/errgroup"
 
-	"github.com/starling-mail/starling/auth"
-	"github.com/starling-mail/starling/auth/oauth"
-	"github.com/starling-mail/starling/config"
-	"github.com/starling-mail/starling/imapserver/stream"
-	"github.com/starling-mail/starling/internal/base/cafile"
-	"github.com/starling-mail/starling/internal/base/httpclient"
-	"github.com/starling-mail/starling/internal/diagnosis/stage"
+	"github.com/starling-mail/starling/internal/auth"
+	"github.com/starling-mail/starling/internal/auth/oauth"
+	"github.com/starling-mail/starling/internal/auth/saslsocket"
+	"github.com/starling-mail/starling/internal/config"
+	"github.com/starling-mail/starling/internal/mailstore"
+	"github.com/starling-mail/starling/internal/network/cafile"
+	"github.com/starling-mail/starling/internal/network/clientconn"
+	"github.com/starling-mail/starling/internal/network/httpclient"
 	"github.com/starling-mail/starling/internal/proxy/passthrough"
+	"github.com/starling-mail/starling/internal/telemetry/clientstage"
 	"github.com/starling-mail/starling/mailbox"
-	"github.com/starling-mail/starling/mailstore"
-	"github.com/starling-mail/starling/saslsocket"
 )
 
 // saltKey returns the key for the salts of unknown users (auth.Options.SaltKey). The nodes of a
@@ -58,7 +58,7 @@ func saltKey(c *config.Config) ([]byte, error) {
 
 // clientUser returns the function that finds the user of a client's certificate, or nil if users
 // cannot log in with certificates.
-func clientUser(c *config.Config, certs *stream.Certificates) func(tls.ConnectionState) (string, error) {
+func clientUser(c *config.Config, certs *clientconn.Certificates) func(tls.ConnectionState) (string, error) {
 	if c.TLS.ClientCA == "" {
 		return nil
 	}
@@ -276,7 +276,7 @@ type verifyOnly struct {
 // LoginAs verifies and records a login for sending mail.
 func (v verifyOnly) LoginAs(ctx context.Context, remote netip.Addr, c auth.Credentials) (mailbox.User, error) {
 	c.Protocol = auth.ProtocolSMTP
-	attempt := stage.Attempt{Protocol: "sasl", Stage: stage.Login, Address: remote, User: c.User, Password: c.Password}
+	attempt := clientstage.Attempt{Protocol: "sasl", Stage: clientstage.Login, Address: remote, User: c.User, Password: c.Password}
 	pending := v.node.frontends.Stages.Begin(attempt)
 	defer pending.Cancel() // in case of a panic
 	u, err := v.LoginThrough(ctx, remote, c, v.node.proxy.Check)

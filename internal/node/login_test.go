@@ -17,11 +17,11 @@ import (
 
 	"github.com/rs/zerolog"
 
-	"github.com/starling-mail/starling/admin"
-	"github.com/starling-mail/starling/auth"
 	"github.com/starling-mail/starling/cluster"
-	"github.com/starling-mail/starling/config"
-	"github.com/starling-mail/starling/imapserver/stream"
+	"github.com/starling-mail/starling/internal/admin"
+	"github.com/starling-mail/starling/internal/auth"
+	"github.com/starling-mail/starling/internal/config"
+	"github.com/starling-mail/starling/internal/network/clientconn"
 	"github.com/starling-mail/starling/mailbox"
 )
 
@@ -79,7 +79,7 @@ func TestLoginFaults(t *testing.T) {
 		t.Error("client certificates count without client_ca")
 	}
 	c.TLS.ClientCA = "ca.pem"
-	if name, err := clientUser(c, new(stream.Certificates))(tls.ConnectionState{}); name != "" || err != nil {
+	if name, err := clientUser(c, new(clientconn.Certificates))(tls.ConnectionState{}); name != "" || err != nil {
 		t.Errorf("a client without a certificate: got the user %q and %v, want neither", name, err)
 	}
 }

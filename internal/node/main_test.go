@@ -9,9 +9,9 @@ import (
 
 	"github.com/rs/zerolog"
 
-	"github.com/starling-mail/starling/config"
+	"github.com/starling-mail/starling/internal/config"
+	"github.com/starling-mail/starling/internal/mailstore/memory"
 	"github.com/starling-mail/starling/internal/testsupport/emptystore"
-	"github.com/starling-mail/starling/mailstore/memory"
 )
 
 // testConfig is a configuration that listens only on Unix sockets and hashes passwords cheaply.

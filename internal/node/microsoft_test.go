@@ -13,7 +13,7 @@ import (
 	"testing"
 	"time"
 
-	"github.com/starling-mail/starling/mailstore/upstream/upstreamtest"
+	"github.com/starling-mail/starling/e2e/upstreamtest"
 )
 
 // A cloud is a provider with mail servers that give the answers of Microsoft 365, as documented. Its

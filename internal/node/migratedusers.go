@@ -5,13 +5,13 @@ import (
 	"fmt"
 	"slices"
 
-	"github.com/starling-mail/starling/config"
-	"github.com/starling-mail/starling/internal/diagnosis/status"
+	"github.com/starling-mail/starling/internal/admin/migrationplan"
+	"github.com/starling-mail/starling/internal/config"
+	"github.com/starling-mail/starling/internal/mailstore"
 	"github.com/starling-mail/starling/internal/migration/coordinator"
-	"github.com/starling-mail/starling/internal/migration/plan"
 	"github.com/starling-mail/starling/internal/proxy/placement"
+	"github.com/starling-mail/starling/internal/status"
 	"github.com/starling-mail/starling/mailbox"
-	"github.com/starling-mail/starling/mailstore"
 )
 
 // explainMissing returns the reason for deferring the mail of a user whom a record places in the built-in
@@ -60,8 +60,8 @@ func (n *storeStage) wasDeleted(ctx context.Context, record placement.Record) (b
 }
 
 // recordEffect returns admin.Service.RecordEffect.
-func (n *storeStage) recordEffect(placementOf placementFinder) func(context.Context, string) (plan.Effect, error) {
-	return func(ctx context.Context, name string) (effect plan.Effect, _ error) {
+func (n *storeStage) recordEffect(placementOf placementFinder) func(context.Context, string) (migrationplan.Effect, error) {
+	return func(ctx context.Context, name string) (effect migrationplan.Effect, _ error) {
 		user, err := n.local.User(ctx, name)
 		missing := mailbox.KindOf(err) == mailbox.NonExistent
 		if err != nil && !missing {

@@ -5,10 +5,10 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/starling-mail/starling/admin"
-	"github.com/starling-mail/starling/internal/diagnosis/status"
-	"github.com/starling-mail/starling/internal/migration/plan"
+	"github.com/starling-mail/starling/internal/admin"
+	"github.com/starling-mail/starling/internal/admin/migrationplan"
 	"github.com/starling-mail/starling/internal/proxy/placement"
+	"github.com/starling-mail/starling/internal/status"
 	"github.com/starling-mail/starling/mailbox"
 )
 
@@ -65,7 +65,7 @@ func TestRecordOfRemovedBackend(t *testing.T) {
 		_, err := s.director.Place(t.Context(), placement.Record{User: user, Place: place})
 		s.must(err)
 	}
-	if effect := administer(s, admin.ExplainMigration{User: "alias"}); effect != (plan.Effect{User: migrant, Backend: "old"}) {
+	if effect := administer(s, admin.ExplainMigration{User: "alias"}); effect != (migrationplan.Effect{User: migrant, Backend: "old"}) {
 		t.Errorf("got %+v, want the user at old", effect)
 	}
 	s.stop()

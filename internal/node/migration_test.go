@@ -10,9 +10,9 @@ import (
 
 	"github.com/rs/zerolog"
 
-	"github.com/starling-mail/starling/admin"
-	"github.com/starling-mail/starling/auth"
-	"github.com/starling-mail/starling/internal/migration/plan"
+	"github.com/starling-mail/starling/internal/admin"
+	"github.com/starling-mail/starling/internal/admin/migrationplan"
+	"github.com/starling-mail/starling/internal/auth"
 	"github.com/starling-mail/starling/internal/proxy/placement"
 	"github.com/starling-mail/starling/internal/testsupport/testwait"
 	"github.com/starling-mail/starling/mailbox"
@@ -27,16 +27,16 @@ const (
 // A reservation is a migration as the command holds it.
 type reservation struct {
 	site *testSite
-	plan plan.Plan
+	plan migrationplan.Plan
 	end  func()
 }
 
 func (s *testSite) reserve(user, to string) (*reservation, error) {
 	ctx, cancel := context.WithCancel(s.t.Context())
-	plans := make(chan plan.Plan)
+	plans := make(chan migrationplan.Plan)
 	ended := make(chan error, 1)
 	go func() {
-		ended <- s.migrations.Begin(ctx, plan.Request{User: user, To: to}, func(p plan.Plan) { plans <- p })
+		ended <- s.migrations.Begin(ctx, migrationplan.Request{User: user, To: to}, func(p migrationplan.Plan) { plans <- p })
 	}()
 	select {
 	case err := <-ended:
@@ -60,7 +60,7 @@ func (s *testSite) mustReserve(user, to string) *reservation {
 }
 
 func (r *reservation) step(action string, limit time.Duration) error {
-	step := plan.Step{User: r.plan.User, ID: r.plan.ID, Action: action, Limit: limit}
+	step := migrationplan.Step{User: r.plan.User, ID: r.plan.ID, Action: action, Limit: limit}
 	return r.site.migrations.Continue(r.site.t.Context(), step)
 }
 
@@ -79,28 +79,28 @@ func TestMigrationNeedsItsPause(t *testing.T) {
 	r := s.mustReserve(migrant, placement.LocalName)
 	_, err = s.reserve(migrant, placement.LocalName)
 	s.fails(err, "another command")
-	s.must(r.step(plan.Claim, 0))
-	s.must(r.step(plan.Pause, time.Millisecond))
+	s.must(r.step(migrationplan.Claim, 0))
+	s.must(r.step(migrationplan.Pause, time.Millisecond))
 	testwait.Until(t, "the pause expires", func() bool { return !s.gate.Paused(migrant, r.plan.ID) })
-	s.fails(r.step(plan.Pause, time.Hour), "paused already")
-	s.fails(r.step(plan.Switch, 0), "expired")
+	s.fails(r.step(migrationplan.Pause, time.Hour), "paused already")
+	s.fails(r.step(migrationplan.Switch, 0), "expired")
 	if !s.proxy.Serves(migrant) || s.director.Switching(migrant) != nil {
 		t.Errorf("after the refusal: got %+v, want the user at the source", s.director.PlacementOf(migrant))
 	}
 	r.end()
 
 	r = s.mustReserve(migrant, placement.LocalName)
-	s.must(r.step(plan.Pause, time.Hour))
+	s.must(r.step(migrationplan.Pause, time.Hour))
 	r.end() // as if the command were killed
 	if !r.plan.Claimed || s.gate.Paused(migrant, r.plan.ID) {
 		t.Errorf("got claimed = %v and a lasting pause = %v, want true and false", r.plan.Claimed, s.gate.Paused(migrant, r.plan.ID))
 	}
-	s.fails(r.step(plan.Switch, 0), "has ended")
+	s.fails(r.step(migrationplan.Switch, 0), "has ended")
 
 	r = s.mustReserve(migrant, placement.LocalName)
-	s.must(r.step(plan.Pause, time.Hour))
-	s.must(r.step(plan.Switch, 0))
-	s.fails(r.step(plan.Claim, 0), "has ended")
+	s.must(r.step(migrationplan.Pause, time.Hour))
+	s.must(r.step(migrationplan.Switch, 0))
+	s.fails(r.step(migrationplan.Claim, 0), "has ended")
 	r.end()
 	s.stop()
 
@@ -109,7 +109,7 @@ func TestMigrationNeedsItsPause(t *testing.T) {
 	if !r.plan.Arrived {
 		t.Errorf("after a restart: got %+v, want a user who has arrived", r.plan)
 	}
-	s.fails(r.step(plan.Claim, 0), "has ended")
+	s.fails(r.step(migrationplan.Claim, 0), "has ended")
 }
 
 // TestUnfinishedMigrantKeepsName: the record belongs to the name, which a restored user has again.
@@ -118,7 +118,7 @@ func TestUnfinishedMigrantKeepsName(t *testing.T) {
 	s := runSite(t, migrationKeys)
 	s.addMigrant(migrant)
 	r := s.mustReserve(migrant, placement.LocalName)
-	s.must(r.step(plan.Claim, 0))
+	s.must(r.step(migrationplan.Claim, 0))
 	r.end()
 	_, err := admin.Do(t.Context(), s.admin, admin.RemoveUser{User: migrant})
 	s.must(err)
@@ -137,8 +137,8 @@ func TestMigrantOfSourceCanLogIn(t *testing.T) {
 	r := s.mustReserve(migrant, placement.LocalName)
 	copied, err := s.local.User(t.Context(), migrant)
 	s.must(err)
-	s.must(r.step(plan.Pause, time.Hour))
-	s.must(r.step(plan.Switch, 0))
+	s.must(r.step(migrationplan.Pause, time.Hour))
+	s.must(r.step(migrationplan.Switch, 0))
 	u, err := s.auth.Login(t.Context(), netip.Addr{}, migrant, "correct horse")
 	if err != nil || u.Account != copied.Account {
 		t.Errorf("got the account %v and %v, want %v", u.Account, err, copied.Account)
@@ -156,9 +156,9 @@ func TestLeftStore(t *testing.T) {
 	s.must(err)
 
 	r := s.mustReserve(user, "far")
-	s.must(r.step(plan.Pause, time.Hour))
+	s.must(r.step(migrationplan.Pause, time.Hour))
 	s.failsWithKind(s.lmtp.Deliver(t.Context(), alias, "", strings.NewReader("\r\n")), mailbox.Unavailable)
-	s.must(r.step(plan.Switch, 0))
+	s.must(r.step(migrationplan.Switch, 0))
 	r.end()
 	_, err = s.auth.LoginAs(t.Context(), netip.Addr{}, login)
 	s.fails(err, "connect to backend")
@@ -195,8 +195,8 @@ func TestDetailOfMigratedUser(t *testing.T) {
 	s := runSite(t, `upstream = [{ name = "far", address = "127.0.0.1:1", lmtp = ":1", users = ["*"] }]`)
 	s.addMigrant(migrant)
 	r := s.mustReserve(migrant, "local")
-	s.must(r.step(plan.Pause, time.Hour))
-	s.must(r.step(plan.Switch, 0))
+	s.must(r.step(migrationplan.Pause, time.Hour))
+	s.must(r.step(migrationplan.Switch, 0))
 	r.end()
 	s.must(s.lmtp.Deliver(t.Context(), "ada+lists@example.org", "", strings.NewReader("\r\n")))
 }

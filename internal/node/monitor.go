@@ -6,8 +6,8 @@ import (
 	"net/netip"
 	"sync"
 
-	"github.com/starling-mail/starling/admin/monitor"
-	"github.com/starling-mail/starling/config"
+	"github.com/starling-mail/starling/internal/admin/monitor"
+	"github.com/starling-mail/starling/internal/config"
 )
 
 // A monitorListener answers health checks and requests for metrics on admin.listen.

@@ -4,7 +4,7 @@ import (
 	"errors"
 	"testing"
 
-	"github.com/starling-mail/starling/admin"
+	"github.com/starling-mail/starling/internal/admin"
 	"github.com/starling-mail/starling/internal/proxy/director"
 	"github.com/starling-mail/starling/internal/proxy/health"
 )

@@ -7,11 +7,11 @@ import (
 
 	"github.com/emersion/go-imap/v2"
 
-	"github.com/starling-mail/starling/admin"
-	"github.com/starling-mail/starling/auth"
-	"github.com/starling-mail/starling/internal/diagnosis/status"
+	"github.com/starling-mail/starling/internal/admin"
+	"github.com/starling-mail/starling/internal/auth"
+	"github.com/starling-mail/starling/internal/status"
+	"github.com/starling-mail/starling/internal/transfer/imapimport"
 	"github.com/starling-mail/starling/mailbox"
-	"github.com/starling-mail/starling/transfer/remote"
 )
 
 // A plansSite has ada, who shares Plans with all three kinds of names of bob.
@@ -139,7 +139,7 @@ func TestMailboxesThatAge(t *testing.T) {
 	s.Admin().DefaultMailboxes = defaultMailboxes(s.config.Load())
 	mail, err := s.Admin().Mail(t.Context(), "ada")
 	s.must(err)
-	_, err = mail.(remote.Store).CreateFor(t.Context(), "Gesendet", []imap.MailboxAttr{imap.MailboxAttrSent})
+	_, err = mail.(imapimport.Store).CreateFor(t.Context(), "Gesendet", []imap.MailboxAttr{imap.MailboxAttrSent})
 	s.must(err)
 	if got, _ := c.do(`LIST (SPECIAL-USE) "" *`); strings.Count(got, "Sent") != 1 || !strings.Contains(got, "Gesendet") {
 		t.Errorf("special uses after an import: %s", got)

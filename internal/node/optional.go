@@ -1,19 +1,19 @@
 package node
 
 import (
-	"github.com/starling-mail/starling/admin"
-	"github.com/starling-mail/starling/auth"
-	"github.com/starling-mail/starling/auth/source"
-	"github.com/starling-mail/starling/blob"
+	"github.com/starling-mail/starling/internal/admin"
+	"github.com/starling-mail/starling/internal/auth"
+	"github.com/starling-mail/starling/internal/auth/source"
 	"github.com/starling-mail/starling/internal/base/optional"
-	"github.com/starling-mail/starling/internal/storage/cleanup"
-	"github.com/starling-mail/starling/mailstore"
-	"github.com/starling-mail/starling/mailstore/postgres"
-	"github.com/starling-mail/starling/mailstore/routed"
-	"github.com/starling-mail/starling/mailstore/sharded"
-	"github.com/starling-mail/starling/mailstore/sqlite"
-	"github.com/starling-mail/starling/mailstore/upstream"
-	"github.com/starling-mail/starling/search"
+	"github.com/starling-mail/starling/internal/mailstore"
+	"github.com/starling-mail/starling/internal/mailstore/blob"
+	"github.com/starling-mail/starling/internal/mailstore/cleanup"
+	"github.com/starling-mail/starling/internal/mailstore/postgres"
+	"github.com/starling-mail/starling/internal/mailstore/routed"
+	"github.com/starling-mail/starling/internal/mailstore/sharded"
+	"github.com/starling-mail/starling/internal/mailstore/sqlite"
+	"github.com/starling-mail/starling/internal/proxy/upstream"
+	"github.com/starling-mail/starling/internal/search"
 )
 
 // A blobCounter is a store that keeps bodies as blobs.

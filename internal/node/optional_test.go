@@ -14,11 +14,11 @@ import (
 
 	"github.com/rs/zerolog"
 
-	"github.com/starling-mail/starling/config"
 	"github.com/starling-mail/starling/internal/certificates"
-	"github.com/starling-mail/starling/internal/diagnosis/status"
+	"github.com/starling-mail/starling/internal/config"
+	"github.com/starling-mail/starling/internal/search"
+	"github.com/starling-mail/starling/internal/status"
 	"github.com/starling-mail/starling/internal/testsupport/testwait"
-	"github.com/starling-mail/starling/search"
 )
 
 // TestUnconfiguredParts: a node builds only what its configuration asks for, and the operations on

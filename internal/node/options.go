@@ -3,8 +3,8 @@ package node
 import (
 	"os"
 
-	"github.com/starling-mail/starling/config"
 	"github.com/starling-mail/starling/eventbus"
+	"github.com/starling-mail/starling/internal/config"
 )
 
 func delivery(c *config.Config) eventbus.Delivery {

@@ -7,8 +7,8 @@ import (
 	"github.com/google/go-cmp/cmp"
 	"github.com/rs/zerolog"
 
-	"github.com/starling-mail/starling/config"
 	"github.com/starling-mail/starling/imapserver"
+	"github.com/starling-mail/starling/internal/config"
 )
 
 // TestSettings: the defaults of package imapserver and those of the configuration are the same.

@@ -7,10 +7,10 @@ import (
 	"strings"
 	"sync/atomic"
 
-	"github.com/starling-mail/starling/auth"
-	"github.com/starling-mail/starling/config"
+	"github.com/starling-mail/starling/internal/auth"
+	"github.com/starling-mail/starling/internal/auth/logincheck"
+	"github.com/starling-mail/starling/internal/config"
 	"github.com/starling-mail/starling/internal/frontend"
-	"github.com/starling-mail/starling/internal/logincheck"
 	"github.com/starling-mail/starling/internal/proxy"
 	"github.com/starling-mail/starling/internal/proxy/passthrough"
 	"github.com/starling-mail/starling/mailbox"

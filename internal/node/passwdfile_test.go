@@ -7,7 +7,7 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/starling-mail/starling/internal/diagnosis/status"
+	"github.com/starling-mail/starling/internal/status"
 )
 
 const goodPasswdLine = "ada:{PLAIN}secret\n"

@@ -1,6 +1,6 @@
 package node
 
-import "github.com/starling-mail/starling/internal/diagnosis/status"
+import "github.com/starling-mail/starling/internal/status"
 
 // probeHazards reports the backends and login sources that accept any password, or may do so unnoticed.
 func (n *storeStage) probeHazards() (list []status.Hazard) {

@@ -7,7 +7,7 @@ import (
 
 	"github.com/rs/zerolog"
 
-	"github.com/starling-mail/starling/config"
+	"github.com/starling-mail/starling/internal/config"
 )
 
 // connectionRoom returns the number of client connections for which the process has enough file

@@ -6,17 +6,17 @@ import (
 	"fmt"
 	"time"
 
-	"github.com/starling-mail/starling/auth"
-	"github.com/starling-mail/starling/auth/source"
-	"github.com/starling-mail/starling/config"
-	"github.com/starling-mail/starling/eventbus/durable"
-	"github.com/starling-mail/starling/imapserver/stream"
+	"github.com/starling-mail/starling/internal/auth"
+	"github.com/starling-mail/starling/internal/auth/source"
 	"github.com/starling-mail/starling/internal/certificates"
-	"github.com/starling-mail/starling/internal/newmail/push"
+	"github.com/starling-mail/starling/internal/config"
+	"github.com/starling-mail/starling/internal/events/durable"
+	"github.com/starling-mail/starling/internal/events/push"
+	"github.com/starling-mail/starling/internal/events/webhook"
+	"github.com/starling-mail/starling/internal/mailstore"
+	"github.com/starling-mail/starling/internal/network/clientconn"
+	"github.com/starling-mail/starling/internal/proxy/upstream"
 	"github.com/starling-mail/starling/mailbox"
-	"github.com/starling-mail/starling/mailstore"
-	"github.com/starling-mail/starling/mailstore/upstream"
-	"github.com/starling-mail/starling/webhook"
 )
 
 // newPush returns the service for devices, or nil if it is not configured.
@@ -146,11 +146,11 @@ func (n *storeStage) renewPassword(ctx context.Context, name, old, renewed strin
 }
 
 // appleValidity returns the validity of a certificate for pushes, or nothing if it is nil.
-func appleValidity(c *config.Config, cert *push.Certificate) []stream.Validity {
+func appleValidity(c *config.Config, cert *push.Certificate) []clientconn.Validity {
 	if cert == nil {
 		return nil
 	}
-	return []stream.Validity{{File: c.Push.AppleCertificate, From: cert.Leaf.NotBefore, Until: cert.Leaf.NotAfter}}
+	return []clientconn.Validity{{File: c.Push.AppleCertificate, From: cert.Leaf.NotBefore, Until: cert.Leaf.NotAfter}}
 }
 
 // appleProblems returns the problems of a certificate for pushes, which may be nil.

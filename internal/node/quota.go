@@ -8,9 +8,9 @@ import (
 	"time"
 	"unicode/utf8"
 
-	"github.com/starling-mail/starling/config"
-	"github.com/starling-mail/starling/eventbus/durable"
 	"github.com/starling-mail/starling/internal/base/textfile"
+	"github.com/starling-mail/starling/internal/config"
+	"github.com/starling-mail/starling/internal/events/durable"
 	"github.com/starling-mail/starling/mailbox"
 	"github.com/starling-mail/starling/quota"
 )

@@ -8,8 +8,8 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/starling-mail/starling/config"
 	"github.com/starling-mail/starling/eventbus"
+	"github.com/starling-mail/starling/internal/config"
 	"github.com/starling-mail/starling/mailbox"
 )
 

@@ -6,10 +6,10 @@ import (
 	"slices"
 	"time"
 
-	"github.com/starling-mail/starling/admin"
-	"github.com/starling-mail/starling/config"
-	"github.com/starling-mail/starling/internal/peers/balance"
-	"github.com/starling-mail/starling/internal/peers/connections"
+	"github.com/starling-mail/starling/internal/admin"
+	"github.com/starling-mail/starling/internal/admin/connections"
+	"github.com/starling-mail/starling/internal/config"
+	"github.com/starling-mail/starling/internal/frontend/balance"
 )
 
 // release lets up to n idle clients go, and describes the load of this node. It releases clients at

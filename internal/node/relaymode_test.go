@@ -14,8 +14,8 @@ import (
 	"time"
 
 	"github.com/starling-mail/starling/imapserver"
-	"github.com/starling-mail/starling/imapserver/stream"
-	"github.com/starling-mail/starling/internal/diagnosis/tracing"
+	"github.com/starling-mail/starling/internal/network/clientconn"
+	"github.com/starling-mail/starling/internal/telemetry/tracing"
 	"github.com/starling-mail/starling/internal/testsupport/testwait"
 )
 
@@ -111,7 +111,7 @@ func TestRelayModeOwnCommands(t *testing.T) {
 		session.client.hear("f OK")
 		deflater, err := flate.NewWriter(session.client.Conn, flate.BestSpeed)
 		s.must(err)
-		session.client.Reader = bufio.NewReader(stream.NewInflater(session.client.Conn))
+		session.client.Reader = bufio.NewReader(clientconn.NewInflater(session.client.Conn))
 		say := func(line string) {
 			fmt.Fprintf(deflater, "%s\r\n", line)
 			s.must(deflater.Flush())

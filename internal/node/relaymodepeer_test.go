@@ -9,8 +9,8 @@ import (
 	"testing"
 	"time"
 
-	"github.com/starling-mail/starling/config"
 	"github.com/starling-mail/starling/e2e/testhost"
+	"github.com/starling-mail/starling/internal/config"
 	"github.com/starling-mail/starling/internal/testsupport/rawclient"
 )
 

@@ -6,8 +6,8 @@ import (
 	"slices"
 	"strings"
 
-	"github.com/starling-mail/starling/config"
-	"github.com/starling-mail/starling/internal/diagnosis/status"
+	"github.com/starling-mail/starling/internal/config"
+	"github.com/starling-mail/starling/internal/status"
 )
 
 // reload reads the configuration and the certificates again, and applies the settings that can

@@ -4,10 +4,10 @@ import (
 	"context"
 	"time"
 
-	"github.com/starling-mail/starling/config"
 	"github.com/starling-mail/starling/internal/base/filewatch"
 	"github.com/starling-mail/starling/internal/base/pause"
 	"github.com/starling-mail/starling/internal/certificates"
+	"github.com/starling-mail/starling/internal/config"
 )
 
 const (

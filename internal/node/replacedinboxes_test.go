@@ -5,8 +5,8 @@ import (
 	"slices"
 	"testing"
 
-	"github.com/starling-mail/starling/admin"
 	"github.com/starling-mail/starling/cluster"
+	"github.com/starling-mail/starling/internal/admin"
 	"github.com/starling-mail/starling/internal/proxy/director"
 	"github.com/starling-mail/starling/internal/testsupport/testwait"
 )

@@ -3,7 +3,7 @@ package node
 import (
 	"context"
 
-	"github.com/starling-mail/starling/internal/peers/nodemsg"
+	"github.com/starling-mail/starling/internal/format/nodemsg"
 	"github.com/starling-mail/starling/mailbox"
 )
 

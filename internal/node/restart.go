@@ -11,7 +11,7 @@ import (
 
 	"github.com/rs/zerolog"
 
-	"github.com/starling-mail/starling/config"
+	"github.com/starling-mail/starling/internal/config"
 )
 
 // A single node that stops leaves the sockets of [[listen]] in systemd's file descriptor store, and

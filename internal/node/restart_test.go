@@ -7,7 +7,7 @@ import (
 	"runtime"
 	"testing"
 
-	"github.com/starling-mail/starling/config"
+	"github.com/starling-mail/starling/internal/config"
 )
 
 func TestListensAt(t *testing.T) {

@@ -7,10 +7,10 @@ import (
 
 	"github.com/rs/zerolog"
 
-	"github.com/starling-mail/starling/admin"
 	"github.com/starling-mail/starling/cluster"
-	"github.com/starling-mail/starling/config"
-	"github.com/starling-mail/starling/internal/peers/nodemsg"
+	"github.com/starling-mail/starling/internal/admin"
+	"github.com/starling-mail/starling/internal/config"
+	"github.com/starling-mail/starling/internal/format/nodemsg"
 	"github.com/starling-mail/starling/internal/testsupport/testwait"
 	"github.com/starling-mail/starling/mailbox"
 )

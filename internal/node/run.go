@@ -8,11 +8,11 @@ import (
 	"os"
 	"sync"
 
-	"github.com/starling-mail/starling/admin"
-	"github.com/starling-mail/starling/config"
 	"github.com/starling-mail/starling/imapserver"
-	"github.com/starling-mail/starling/internal/base/ending"
-	"github.com/starling-mail/starling/internal/peers/balance"
+	"github.com/starling-mail/starling/internal/admin"
+	"github.com/starling-mail/starling/internal/config"
+	"github.com/starling-mail/starling/internal/frontend/balance"
+	"github.com/starling-mail/starling/internal/frontend/ending"
 )
 
 // Run serves clients until stop ends or a listener fails. Then it shuts down cleanly, and returns

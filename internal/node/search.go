@@ -3,12 +3,12 @@ package node
 import (
 	"fmt"
 
-	"github.com/starling-mail/starling/config"
-	"github.com/starling-mail/starling/eventbus/durable"
-	"github.com/starling-mail/starling/internal/base/cafile"
-	"github.com/starling-mail/starling/mailstore"
-	"github.com/starling-mail/starling/search"
-	"github.com/starling-mail/starling/search/opensearch"
+	"github.com/starling-mail/starling/internal/config"
+	"github.com/starling-mail/starling/internal/events/durable"
+	"github.com/starling-mail/starling/internal/mailstore"
+	"github.com/starling-mail/starling/internal/network/cafile"
+	"github.com/starling-mail/starling/internal/search"
+	"github.com/starling-mail/starling/internal/search/opensearch"
 )
 
 // A searchIndex is the search index for the mail in the built-in store.

@@ -7,7 +7,7 @@ import (
 	"os/signal"
 	"syscall"
 
-	"github.com/starling-mail/starling/config"
+	"github.com/starling-mail/starling/internal/config"
 )
 
 // Serve starts a node, runs it until ctx ends, and closes it. SIGHUP reloads the configuration. started

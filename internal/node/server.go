@@ -10,17 +10,17 @@ import (
 	"sync/atomic"
 	"time"
 
-	"github.com/starling-mail/starling/acme"
-	"github.com/starling-mail/starling/admin"
-	"github.com/starling-mail/starling/auth"
 	"github.com/starling-mail/starling/cluster"
-	"github.com/starling-mail/starling/config"
-	"github.com/starling-mail/starling/console"
-	"github.com/starling-mail/starling/internal/base/admission"
-	"github.com/starling-mail/starling/internal/frontend/drain"
+	"github.com/starling-mail/starling/internal/admin"
+	"github.com/starling-mail/starling/internal/admin/connections"
+	"github.com/starling-mail/starling/internal/admin/console"
+	"github.com/starling-mail/starling/internal/admin/drain"
+	"github.com/starling-mail/starling/internal/admin/sievescripts"
+	"github.com/starling-mail/starling/internal/auth"
+	"github.com/starling-mail/starling/internal/certificates/acme"
+	"github.com/starling-mail/starling/internal/config"
+	"github.com/starling-mail/starling/internal/frontend/admission"
 	"github.com/starling-mail/starling/internal/migration/coordinator"
-	"github.com/starling-mail/starling/internal/peers/connections"
-	"github.com/starling-mail/starling/internal/sievescripts"
 )
 
 // A Server is a node with its listeners, and the operations of administrators.

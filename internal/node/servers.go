@@ -7,10 +7,10 @@ import (
 	"slices"
 	"strings"
 
-	"github.com/starling-mail/starling/admin"
-	"github.com/starling-mail/starling/config"
+	"github.com/starling-mail/starling/internal/admin"
+	"github.com/starling-mail/starling/internal/admin/connections"
+	"github.com/starling-mail/starling/internal/config"
 	"github.com/starling-mail/starling/internal/migration/coordinator"
-	"github.com/starling-mail/starling/internal/peers/connections"
 	"github.com/starling-mail/starling/internal/proxy"
 	"github.com/starling-mail/starling/internal/proxy/director"
 )

@@ -4,10 +4,10 @@ import (
 	"slices"
 	"time"
 
-	"github.com/starling-mail/starling/admin"
-	"github.com/starling-mail/starling/config"
+	"github.com/starling-mail/starling/internal/admin"
+	"github.com/starling-mail/starling/internal/config"
+	"github.com/starling-mail/starling/internal/mailstore"
 	"github.com/starling-mail/starling/internal/proxy/health"
-	"github.com/starling-mail/starling/mailstore"
 )
 
 // serverID returns the name by which a server is known in the whole cluster: UPSTREAM/ADDRESS.

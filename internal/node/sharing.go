@@ -4,10 +4,10 @@ import (
 	"context"
 	"time"
 
-	"github.com/starling-mail/starling/config"
 	"github.com/starling-mail/starling/eventbus"
+	"github.com/starling-mail/starling/internal/config"
+	"github.com/starling-mail/starling/internal/mailstore/sharing"
 	"github.com/starling-mail/starling/mailbox"
-	"github.com/starling-mail/starling/sharing"
 )
 
 // firstRights is how long a node that starts waits for the rights on shared mailboxes. After that,

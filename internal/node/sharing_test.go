@@ -5,9 +5,9 @@ import (
 
 	"github.com/rs/zerolog"
 
+	"github.com/starling-mail/starling/internal/mailstore/memory"
+	"github.com/starling-mail/starling/internal/mailstore/sharing"
 	"github.com/starling-mail/starling/mailbox"
-	"github.com/starling-mail/starling/mailstore/memory"
-	"github.com/starling-mail/starling/sharing"
 )
 
 // TestMayPost asks for mailboxes on which nobody has rights. Only those under "Shared/" refuse mail.

@@ -13,12 +13,12 @@ import (
 	"testing"
 	"time"
 
-	"github.com/starling-mail/starling/admin"
-	"github.com/starling-mail/starling/auth"
 	"github.com/starling-mail/starling/cluster"
-	"github.com/starling-mail/starling/config"
-	"github.com/starling-mail/starling/internal/diagnosis/stage"
-	"github.com/starling-mail/starling/internal/diagnosis/status"
+	"github.com/starling-mail/starling/internal/admin"
+	"github.com/starling-mail/starling/internal/auth"
+	"github.com/starling-mail/starling/internal/config"
+	"github.com/starling-mail/starling/internal/status"
+	"github.com/starling-mail/starling/internal/telemetry/clientstage"
 	"github.com/starling-mail/starling/internal/testsupport/testwait"
 )
 
@@ -125,8 +125,8 @@ func TestStatusOfMovedLoadBalancer(t *testing.T) {
 	s := runningNode(t, "")
 	for i, user := range []string{"ada", "bob", "cat"} {
 		client := netip.AddrFrom4([4]byte{192, 0, 2, byte(i)})
-		login := stage.Attempt{Protocol: "imap", Stage: stage.Login, Address: client, User: user}
-		s.frontends.Stages.Record(login, 0, stage.Result{User: user})
+		login := clientstage.Attempt{Protocol: "imap", Stage: clientstage.Login, Address: client, User: user}
+		s.frontends.Stages.Record(login, 0, clientstage.Result{User: user})
 		c, err := net.Dial("tcp", s.Addresses()["imap"])
 		if err != nil {
 			t.Fatal(err)
@@ -145,15 +145,15 @@ func TestStatusOfMovedLoadBalancer(t *testing.T) {
 func TestStatusOfSpamAtStandby(t *testing.T) {
 	t.Parallel()
 	active, standby := runTwoMembers(t, cluster.NewKey())
-	deliver := func(s *testSite, outcome stage.Outcome, recipients ...string) {
+	deliver := func(s *testSite, outcome clientstage.Outcome, recipients ...string) {
 		for _, user := range recipients {
-			attempt := stage.Attempt{Protocol: "lmtp", Stage: stage.Delivery, User: user}
-			s.frontends.Stages.Record(attempt, 0, stage.Result{Outcome: outcome})
+			attempt := clientstage.Attempt{Protocol: "lmtp", Stage: clientstage.Delivery, User: user}
+			s.frontends.Stages.Record(attempt, 0, clientstage.Result{Outcome: outcome})
 		}
 	}
-	deliver(active, stage.OK, "ada")
+	deliver(active, clientstage.OK, "ada")
 	standby.learnSuccesses(t.Context())
-	deliver(standby, stage.Refused, "info", "sales", "office", "contact", "jobs")
+	deliver(standby, clientstage.Refused, "info", "sales", "office", "contact", "jobs")
 	testwait.Until(t, "spam is no symptom", func() bool { return len(standby.symptoms()) == 0 })
 }
 

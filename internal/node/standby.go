@@ -1,9 +1,9 @@
 package node
 
 import (
-	"github.com/starling-mail/starling/mailstore"
-	"github.com/starling-mail/starling/mailstore/postgres"
-	"github.com/starling-mail/starling/mailstore/sharded"
+	"github.com/starling-mail/starling/internal/mailstore"
+	"github.com/starling-mail/starling/internal/mailstore/postgres"
+	"github.com/starling-mail/starling/internal/mailstore/sharded"
 )
 
 // A replicatedStore has databases that may wait for a synchronous standby.

@@ -8,7 +8,7 @@ import (
 
 	"github.com/rs/zerolog"
 
-	"github.com/starling-mail/starling/mailstore"
+	"github.com/starling-mail/starling/internal/mailstore"
 )
 
 // TestFailoverSettingsReachStore covers the settings of docs/guides/failover.md.

@@ -10,10 +10,10 @@ import (
 	"github.com/emersion/go-imap/v2"
 	"github.com/rs/zerolog"
 
-	"github.com/starling-mail/starling/config"
+	"github.com/starling-mail/starling/internal/admin/sievescripts"
 	"github.com/starling-mail/starling/internal/certificates"
-	"github.com/starling-mail/starling/internal/sievescripts"
-	"github.com/starling-mail/starling/mailstore"
+	"github.com/starling-mail/starling/internal/config"
+	"github.com/starling-mail/starling/internal/mailstore"
 )
 
 // Options are the parts of a server's setup that are not in its configuration.

@@ -10,13 +10,13 @@ import (
 
 	"golang.org/x/sync/singleflight"
 
-	"github.com/starling-mail/starling/console"
+	"github.com/starling-mail/starling/internal/admin/console"
 	"github.com/starling-mail/starling/internal/base/pause"
-	"github.com/starling-mail/starling/internal/diagnosis/status"
-	"github.com/starling-mail/starling/internal/newmail/push"
-	"github.com/starling-mail/starling/mailstore"
-	"github.com/starling-mail/starling/search"
-	"github.com/starling-mail/starling/search/opensearch"
+	"github.com/starling-mail/starling/internal/events/push"
+	"github.com/starling-mail/starling/internal/mailstore"
+	"github.com/starling-mail/starling/internal/search"
+	"github.com/starling-mail/starling/internal/search/opensearch"
+	"github.com/starling-mail/starling/internal/status"
 )
 
 // maxStoreWait limits admin.probe_timeout for the status, which other nodes await for

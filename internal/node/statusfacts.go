@@ -12,19 +12,19 @@ import (
 	"syscall"
 	"time"
 
-	"github.com/starling-mail/starling/admin"
-	"github.com/starling-mail/starling/admin/monitor"
-	"github.com/starling-mail/starling/auth"
 	"github.com/starling-mail/starling/cluster"
 	"github.com/starling-mail/starling/imapserver"
-	"github.com/starling-mail/starling/internal/diagnosis/stage"
-	"github.com/starling-mail/starling/internal/diagnosis/status"
-	"github.com/starling-mail/starling/internal/oauth/grant"
+	"github.com/starling-mail/starling/internal/admin"
+	"github.com/starling-mail/starling/internal/admin/monitor"
+	"github.com/starling-mail/starling/internal/auth"
+	"github.com/starling-mail/starling/internal/mailstore"
 	"github.com/starling-mail/starling/internal/proxy"
 	"github.com/starling-mail/starling/internal/proxy/director"
 	"github.com/starling-mail/starling/internal/proxy/health"
+	"github.com/starling-mail/starling/internal/proxy/oauth/grant"
+	"github.com/starling-mail/starling/internal/status"
+	"github.com/starling-mail/starling/internal/telemetry/clientstage"
 	"github.com/starling-mail/starling/mailbox"
-	"github.com/starling-mail/starling/mailstore"
 )
 
 // gatherFacts adds the facts that the node has in memory to those from the store.
@@ -71,9 +71,9 @@ func (s *Server) gatherFacts(stored storedFacts) *status.Facts {
 }
 
 // symptoms returns the symptoms of the clients, with their extents among all users of the node.
-func (s *Server) symptoms() []stage.Symptom {
+func (s *Server) symptoms() []clientstage.Symptom {
 	symptoms := s.symptomsByBackend()
-	stage.Weigh(symptoms, sync.OnceValue(s.someConnectedUsers))
+	clientstage.Weigh(symptoms, sync.OnceValue(s.someConnectedUsers))
 	return symptoms
 }
 
@@ -83,7 +83,7 @@ func (s *Server) someConnectedUsers() []string {
 	return mapped(s.imap.Connections(imapserver.Selection{}, 0, sample), func(c imapserver.Connection) string { return c.User })
 }
 
-func (s *Server) symptomsByBackend() []stage.Symptom {
+func (s *Server) symptomsByBackend() []clientstage.Symptom {
 	if s.upstreams == nil {
 		return s.frontends.Stages.Symptoms()
 	}
@@ -114,8 +114,8 @@ func (s *Server) addCounters(f *status.Facts) {
 		n.FailedCommands += c.Errors()
 	}
 	for _, c := range f.Stages {
-		if c.Protocol == "imap" && (c.Stage == stage.Login || c.Stage == stage.Command) {
-			n.Failures += c.Attempts[stage.Failed]
+		if c.Protocol == "imap" && (c.Stage == clientstage.Login || c.Stage == clientstage.Command) {
+			n.Failures += c.Attempts[clientstage.Failed]
 		}
 	}
 	n.Notifications = imap.Notifications.Count()
@@ -303,15 +303,15 @@ func (s *Server) recordUndelivered(c admin.Connection) {
 	if err != nil || time.Since(c.Active) > answerTime {
 		return
 	}
-	attempt := stage.Attempt{
+	attempt := clientstage.Attempt{
 		Protocol:  cmp.Or(c.Protocol, "imap"),
-		Stage:     stage.Command,
+		Stage:     clientstage.Command,
 		Address:   address,
 		User:      c.User,
 		Operation: "response", // no success ends it: small responses may still arrive
 	}
-	s.frontends.Stages.Record(attempt, 0, stage.Result{
-		Outcome: stage.Refused,
+	s.frontends.Stages.Record(attempt, 0, clientstage.Result{
+		Outcome: clientstage.Refused,
 		Bulk:    true,
 		Err:     errors.New("the client does not read it"),
 	})
@@ -369,24 +369,24 @@ func (s *Server) clientFaults() (list []status.ClientFault) {
 }
 
 // refusalRemedies has the remedies for refused logins whose cause is not the password, by auth.Refusal.Reason.
-var refusalRemedies = map[string]string{"throttled": stage.ThrottleRemedy}
+var refusalRemedies = map[string]string{"throttled": clientstage.ThrottleRemedy}
 
-func slowLoginFault(login stage.SlowLogin) status.ClientFault {
+func slowLoginFault(login clientstage.SlowLogin) status.ClientFault {
 	fault := status.ClientFault{
 		Kind:    status.LoginsSlow,
 		User:    login.User,
 		Address: login.Address.String(),
 		Count:   1,
-		Detail:  fmt.Sprintf("the last %s login took %v", stage.ProtocolName(login.Protocol), login.Took.Round(100*time.Millisecond)),
+		Detail:  fmt.Sprintf("the last %s login took %v", clientstage.ProtocolName(login.Protocol), login.Took.Round(100*time.Millisecond)),
 		Last:    login.Ended,
 	}
 	if login.Throttled {
-		fault.Remedy = stage.ThrottleRemedy
+		fault.Remedy = clientstage.ThrottleRemedy
 	}
 	return fault
 }
 
-// throttleDelay implements stage.Recorder.ThrottleDelay.
+// throttleDelay implements clientstage.Recorder.ThrottleDelay.
 func (n *Node) throttleDelay(user string, address netip.Addr) time.Duration {
 	if !address.IsValid() {
 		return 0 // Lockouts would search all addresses
@@ -399,7 +399,7 @@ func (n *Node) throttleDelay(user string, address netip.Addr) time.Duration {
 	return lockouts[0].Wait
 }
 
-// returningUser implements stage.Recorder.ReturningUser.
+// returningUser implements clientstage.Recorder.ReturningUser.
 func (n *Node) returningUser(user string, address netip.Addr) string {
 	name, err := n.names.Normalize(user)
 	if err != nil || !address.IsValid() || !n.auth.HasLoggedIn(name, address) {

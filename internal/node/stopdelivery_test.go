@@ -5,9 +5,9 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/starling-mail/starling/admin"
 	"github.com/starling-mail/starling/cluster"
-	"github.com/starling-mail/starling/internal/base/ending"
+	"github.com/starling-mail/starling/internal/admin"
+	"github.com/starling-mail/starling/internal/frontend/ending"
 	"github.com/starling-mail/starling/internal/testsupport/testwait"
 )
 

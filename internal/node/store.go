@@ -4,16 +4,16 @@ import (
 	"context"
 	"errors"
 
-	"github.com/starling-mail/starling/auth"
-	"github.com/starling-mail/starling/auth/source"
-	"github.com/starling-mail/starling/config"
-	"github.com/starling-mail/starling/internal/diagnosis/tracing"
-	"github.com/starling-mail/starling/internal/newmail/push"
-	"github.com/starling-mail/starling/internal/oauth/grant"
-	"github.com/starling-mail/starling/internal/peers/logins"
+	"github.com/starling-mail/starling/internal/auth"
+	"github.com/starling-mail/starling/internal/auth/sharedlogins"
+	"github.com/starling-mail/starling/internal/auth/source"
+	"github.com/starling-mail/starling/internal/config"
+	"github.com/starling-mail/starling/internal/events/push"
+	"github.com/starling-mail/starling/internal/mailstore"
 	"github.com/starling-mail/starling/internal/proxy"
-	"github.com/starling-mail/starling/mailstore"
-	"github.com/starling-mail/starling/search/opensearch"
+	"github.com/starling-mail/starling/internal/proxy/oauth/grant"
+	"github.com/starling-mail/starling/internal/search/opensearch"
+	"github.com/starling-mail/starling/internal/telemetry/tracing"
 )
 
 // A storeStage is the open local store, with the parts that know its users. It is the only stage
@@ -23,15 +23,15 @@ type storeStage struct {
 	local       mailstore.Store // the local users and their mail
 	names       *auth.Normalizer
 	hasher      *auth.Hasher
-	loginMemory *logins.Memory    // of the logins on all nodes
-	accounts    *auth.Service     // adds and changes local users
-	uses        *appPasswordUses  // records the last use of app passwords
-	lastLogins  *lastLogins       // records the last login of users
-	sources     *source.Set       // users outside of the store; nil if none are configured
-	proxy       *proxy.Proxy      // finds the servers of users
-	grants      *grant.Service    // the tokens for backends with login = "oauth"
-	push        *push.Service     // nil unless it is configured
-	openSearch  *opensearch.Index // nil unless it is configured
+	loginMemory *sharedlogins.Memory // of the logins on all nodes
+	accounts    *auth.Service        // adds and changes local users
+	uses        *appPasswordUses     // records the last use of app passwords
+	lastLogins  *lastLogins          // records the last login of users
+	sources     *source.Set          // users outside of the store; nil if none are configured
+	proxy       *proxy.Proxy         // finds the servers of users
+	grants      *grant.Service       // the tokens for backends with login = "oauth"
+	push        *push.Service        // nil unless it is configured
+	openSearch  *opensearch.Index    // nil unless it is configured
 	traces      *tracing.Hub
 }
 

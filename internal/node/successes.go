@@ -5,10 +5,10 @@ import (
 	"sync"
 	"time"
 
-	"github.com/starling-mail/starling/internal/diagnosis/stage"
-	"github.com/starling-mail/starling/internal/diagnosis/status"
-	"github.com/starling-mail/starling/internal/peers/connections"
-	"github.com/starling-mail/starling/internal/peers/nodemsg"
+	"github.com/starling-mail/starling/internal/admin/connections"
+	"github.com/starling-mail/starling/internal/format/nodemsg"
+	"github.com/starling-mail/starling/internal/status"
+	"github.com/starling-mail/starling/internal/telemetry/clientstage"
 )
 
 // This file learns from the other nodes which accounts have worked. Nodes are asked only after failures.
@@ -108,9 +108,9 @@ func (s *Server) learnFrom(ctx context.Context, node string, peer *peerSuccesses
 		return
 	}
 	peer.recipientsAt = now
-	recipients := make(map[string]stage.Recipient)
+	recipients := make(map[string]clientstage.Recipient)
 	for name, delivered := range reply.Recipients {
-		recipients[name] = stage.Recipient{Delivered: delivered, Server: reply.RecipientServers[name]}
+		recipients[name] = clientstage.Recipient{Delivered: delivered, Server: reply.RecipientServers[name]}
 		if reply.RecipientServers == nil { // a node of 0.8.0
 			s.proxy.LearnDelivery(name)
 		}

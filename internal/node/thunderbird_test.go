@@ -6,9 +6,9 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/starling-mail/starling/config"
+	"github.com/starling-mail/starling/internal/admin/migrationplan"
+	"github.com/starling-mail/starling/internal/config"
 	"github.com/starling-mail/starling/internal/frontend"
-	"github.com/starling-mail/starling/internal/migration/plan"
 	"github.com/starling-mail/starling/internal/proxy/director"
 	"github.com/starling-mail/starling/internal/proxy/placement"
 	"github.com/starling-mail/starling/internal/testsupport/testwait"
@@ -61,7 +61,7 @@ func TestThunderbirdInIdle(t *testing.T) {
 	t.Parallel()
 	migrate := func(s *endingSite) {
 		s.addMigrant(migrant)
-		s.must(s.mustReserve(migrant, placement.LocalName).step(plan.Pause, testTimeout))
+		s.must(s.mustReserve(migrant, placement.LocalName).step(migrationplan.Pause, testTimeout))
 	}
 	rebalance := func(s *endingSite) {
 		for range 2 {

@@ -4,8 +4,8 @@ import (
 	"context"
 	"time"
 
-	"github.com/starling-mail/starling/internal/diagnosis/tracing"
-	"github.com/starling-mail/starling/internal/peers/nodemsg"
+	"github.com/starling-mail/starling/internal/format/nodemsg"
+	"github.com/starling-mail/starling/internal/telemetry/tracing"
 )
 
 // A tracer runs traces on all nodes. It implements admin.Tracer and tracing.Nodes.

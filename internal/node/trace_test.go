@@ -5,7 +5,7 @@ import (
 	"testing"
 	"time"
 
-	"github.com/starling-mail/starling/internal/diagnosis/tracing"
+	"github.com/starling-mail/starling/internal/telemetry/tracing"
 )
 
 func TestTraceWithoutCluster(t *testing.T) {

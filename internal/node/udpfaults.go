@@ -7,10 +7,10 @@ import (
 	"time"
 
 	"github.com/starling-mail/starling/cluster"
-	"github.com/starling-mail/starling/internal/diagnosis/status"
-	"github.com/starling-mail/starling/internal/peers/connections"
-	"github.com/starling-mail/starling/internal/peers/datagrams"
-	"github.com/starling-mail/starling/internal/peers/nodemsg"
+	"github.com/starling-mail/starling/internal/admin/connections"
+	"github.com/starling-mail/starling/internal/format/nodemsg"
+	"github.com/starling-mail/starling/internal/status"
+	"github.com/starling-mail/starling/internal/telemetry/datagrams"
 )
 
 // udpFaults compares the datagrams of this node with those of the members without a stream, since

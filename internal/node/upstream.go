@@ -7,14 +7,14 @@ import (
 	"os"
 	"slices"
 
-	"github.com/starling-mail/starling/config"
 	"github.com/starling-mail/starling/eventbus"
+	"github.com/starling-mail/starling/internal/config"
+	"github.com/starling-mail/starling/internal/mailstore/routed"
+	"github.com/starling-mail/starling/internal/proxy/imapclient"
 	"github.com/starling-mail/starling/internal/proxy/passthrough"
+	"github.com/starling-mail/starling/internal/proxy/upstream"
+	"github.com/starling-mail/starling/internal/proxy/upstream/watch"
 	"github.com/starling-mail/starling/mailbox"
-	"github.com/starling-mail/starling/mailstore/routed"
-	"github.com/starling-mail/starling/mailstore/upstream"
-	"github.com/starling-mail/starling/mailstore/upstream/conn"
-	"github.com/starling-mail/starling/mailstore/upstream/watch"
 )
 
 // openUpstreams adds the mail of the backends, if there are any, to the store that serves clients.
@@ -118,7 +118,7 @@ func (n *clusterStage) upstreamOptions(c *config.Config) (upstream.StoreOptions,
 		}
 		o.Servers[i].Dialer.Trace = n.traces
 		o.Servers[i].Dialer.Upstream = o.Servers[i].Name
-		o.Servers[i].Prepare = func(_ context.Context, c *conn.Conn) error {
+		o.Servers[i].Prepare = func(_ context.Context, c *imapclient.Conn) error {
 			if n.upstreamLogin != nil {
 				n.upstreamLogin(c.Caps())
 			}

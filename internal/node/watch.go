@@ -11,17 +11,17 @@ import (
 	"sync/atomic"
 	"time"
 
-	"github.com/starling-mail/starling/auth"
-	"github.com/starling-mail/starling/config"
 	"github.com/starling-mail/starling/eventbus"
-	"github.com/starling-mail/starling/eventbus/durable"
+	"github.com/starling-mail/starling/internal/auth"
 	"github.com/starling-mail/starling/internal/base/pause"
-	"github.com/starling-mail/starling/internal/newmail/mailwatch"
-	"github.com/starling-mail/starling/internal/oauth/tokenfile"
-	"github.com/starling-mail/starling/lmtp"
+	"github.com/starling-mail/starling/internal/config"
+	"github.com/starling-mail/starling/internal/events/durable"
+	"github.com/starling-mail/starling/internal/events/mailwatch"
+	"github.com/starling-mail/starling/internal/lmtp"
+	"github.com/starling-mail/starling/internal/mailstore"
+	"github.com/starling-mail/starling/internal/proxy/oauth/tokenfile"
+	"github.com/starling-mail/starling/internal/proxy/upstream"
 	"github.com/starling-mail/starling/mailbox"
-	"github.com/starling-mail/starling/mailstore"
-	"github.com/starling-mail/starling/mailstore/upstream"
 )
 
 // listInterval is the time between two readings of the watched users, and the limit for one.

@@ -6,10 +6,10 @@ import (
 
 	"github.com/rs/zerolog"
 
-	"github.com/starling-mail/starling/config"
-	"github.com/starling-mail/starling/eventbus/durable"
+	"github.com/starling-mail/starling/internal/config"
+	"github.com/starling-mail/starling/internal/events/durable"
+	"github.com/starling-mail/starling/internal/events/webhook"
 	"github.com/starling-mail/starling/mailbox"
-	"github.com/starling-mail/starling/webhook"
 )
 
 // TestDevicesWithoutServer: a subcommand cannot ask backends, so it checks only the names.

@@ -4,8 +4,8 @@ import (
 	"fmt"
 	"strings"
 
-	"github.com/starling-mail/starling/config"
-	"github.com/starling-mail/starling/webhook"
+	"github.com/starling-mail/starling/internal/config"
+	"github.com/starling-mail/starling/internal/events/webhook"
 )
 
 // webhookWarnings returns a warning for each webhook that wants new mail, but misses that of a backend.

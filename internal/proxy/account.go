@@ -8,13 +8,13 @@ import (
 	"slices"
 	"strings"
 
-	"github.com/starling-mail/starling/auth"
-	"github.com/starling-mail/starling/config"
+	"github.com/starling-mail/starling/internal/auth"
+	"github.com/starling-mail/starling/internal/config"
 	"github.com/starling-mail/starling/internal/proxy/connpool"
+	"github.com/starling-mail/starling/internal/proxy/imapclient"
 	"github.com/starling-mail/starling/internal/proxy/loginroute"
+	"github.com/starling-mail/starling/internal/proxy/upstream"
 	"github.com/starling-mail/starling/mailbox"
-	"github.com/starling-mail/starling/mailstore/upstream"
-	"github.com/starling-mail/starling/mailstore/upstream/conn"
 )
 
 // An Account is a user's mail on a backend.
@@ -181,7 +181,7 @@ func (p *Proxy) normalize(name string) string {
 }
 
 // token returns the credentials for a login with the client's token.
-func token(name string, c auth.Credentials) conn.Auth {
+func token(name string, c auth.Credentials) imapclient.Auth {
 	return loginroute.Token(name, c.Mechanism, c.Token)
 }
 

@@ -5,18 +5,18 @@ import (
 	"errors"
 	"time"
 
-	"github.com/starling-mail/starling/auth"
-	"github.com/starling-mail/starling/auth/source"
-	"github.com/starling-mail/starling/config"
-	"github.com/starling-mail/starling/internal/base/hostport"
+	"github.com/starling-mail/starling/internal/auth"
+	"github.com/starling-mail/starling/internal/auth/source"
+	"github.com/starling-mail/starling/internal/config"
+	"github.com/starling-mail/starling/internal/network/hostport"
+	"github.com/starling-mail/starling/internal/proxy/imapclient"
 	"github.com/starling-mail/starling/internal/proxy/passthrough"
 	"github.com/starling-mail/starling/internal/proxy/placement"
-	"github.com/starling-mail/starling/mailstore/upstream/conn"
 )
 
 // ActiveScript returns the name of the active Sieve script on one side of a migration. It returns ""
 // if there is none, or if ManageSieve is not configured there.
-func ActiveScript(ctx context.Context, c *config.Config, side placement.Side, login conn.Auth, timeout time.Duration) (string, error) {
+func ActiveScript(ctx context.Context, c *config.Config, side placement.Side, login imapclient.Auth, timeout time.Duration) (string, error) {
 	p := New(Options{Config: func() *config.Config { return c }})
 	t, err := p.sieveTarget(side)
 	if errors.Is(err, errNoService) {

@@ -13,18 +13,18 @@ import (
 	"strings"
 	"sync"
 
-	"github.com/starling-mail/starling/auth"
-	"github.com/starling-mail/starling/auth/source"
-	"github.com/starling-mail/starling/config"
-	"github.com/starling-mail/starling/internal/base/cafile"
-	"github.com/starling-mail/starling/internal/proxy/addresses"
-	"github.com/starling-mail/starling/mailstore/upstream/conn"
+	"github.com/starling-mail/starling/internal/auth"
+	"github.com/starling-mail/starling/internal/auth/source"
+	"github.com/starling-mail/starling/internal/config"
+	"github.com/starling-mail/starling/internal/network/cafile"
+	"github.com/starling-mail/starling/internal/proxy/deadaddresses"
+	"github.com/starling-mail/starling/internal/proxy/imapclient"
 )
 
 // A Server is the service of one protocol on a user's server.
 type Server struct {
 	Address  string // host:port, or several of them with spaces: the first one that answers is used
-	Security conn.Security
+	Security imapclient.Security
 	// AnyCertificate means that the certificate is not verified. Otherwise it must have the name
 	// CertificateName or, if that is empty, the host of the address.
 	AnyCertificate  bool
@@ -92,7 +92,7 @@ func poolServer(address string) (found source.Location) {
 func (s service) at(found source.Location) (Server, error) {
 	u := s.upstream
 	if address := s.host + ":" + s.port; isSocket(address) {
-		return Server{Address: address, Security: conn.Plain}, nil
+		return Server{Address: address, Security: imapclient.Plain}, nil
 	}
 	if s.host != "" {
 		found = source.Location{Place: auth.Place{Host: s.host}}
@@ -111,7 +111,7 @@ func (s service) at(found source.Location) (Server, error) {
 		server.Security = s.securityAt(server, found)
 	}
 	sendsPasswords := !s.lmtp
-	if server.Security == conn.Plain && sendsPasswords && !u.Plaintext && !loopback(server.Address) {
+	if server.Security == imapclient.Plain && sendsPasswords && !u.Plaintext && !loopback(server.Address) {
 		const format = "passwords would be sent to %s in clear text; this needs plaintext = true in the [[upstream]]"
 		return server, fmt.Errorf(format, server.Address)
 	}
@@ -148,31 +148,31 @@ func (s service) portAt(found source.Location) string {
 
 // securityAt returns the protection of a service other than IMAP. server has the address of the
 // service, and the protection of IMAP. TLS from the first byte there says nothing about other ports.
-func (s service) securityAt(server Server, found source.Location) conn.Security {
+func (s service) securityAt(server Server, found source.Location) imapclient.Security {
 	switch {
 	case found.PortForProtocol && found.TLS == config.UpstreamImplicit:
-		return conn.TLS
+		return imapclient.TLS
 	case s.startTLS:
-		return conn.StartTLS
+		return imapclient.StartTLS
 	case config.BeginsWithTLS(server.Address):
-		return conn.TLS
-	case server.Security == conn.Plain:
-		return conn.Plain
+		return imapclient.TLS
+	case server.Security == imapclient.Plain:
+		return imapclient.Plain
 	}
-	return conn.StartTLS
+	return imapclient.StartTLS
 }
 
 // localServer returns the service of a protocol for local users.
 func localServer(c *config.Config, protocol string) (Server, error) {
 	address, startTLS := strings.CutPrefix(c.Proxy.Service(configNames[protocol]), config.StartTLSPrefix)
-	s := Server{Address: address, Security: conn.Plain}
+	s := Server{Address: address, Security: imapclient.Plain}
 	switch {
 	case address == "":
 		return s, errNoService
 	case config.BeginsWithTLS(address) && !startTLS:
-		s.Security = conn.TLS
+		s.Security = imapclient.TLS
 	case startTLS, !loopback(address): // local users' passwords leave this machine only with TLS
-		s.Security = conn.StartTLS
+		s.Security = imapclient.StartTLS
 	}
 	return s, nil
 }
@@ -201,19 +201,19 @@ func loopback(addresses string) bool {
 }
 
 // security returns the protection of IMAP connections to a backend.
-func security(u *config.Upstream) conn.Security {
+func security(u *config.Upstream) imapclient.Security {
 	switch u.TLS {
 	case config.UpstreamStartTLS:
-		return conn.StartTLS
+		return imapclient.StartTLS
 	case config.UpstreamNone:
-		return conn.Plain
+		return imapclient.Plain
 	}
-	return conn.TLS
+	return imapclient.TLS
 }
 
 // tlsConfig returns the configuration for TLS to a server, or nil for none.
 func (p *Proxy) tlsConfig(s Server, caFile string) (*tls.Config, error) {
-	if s.Security == conn.Plain {
+	if s.Security == imapclient.Plain {
 		return nil, nil
 	}
 	roots, err := p.shared.rootsOf(caFile)
@@ -224,7 +224,7 @@ func (p *Proxy) tlsConfig(s Server, caFile string) (*tls.Config, error) {
 }
 
 // dial returns the function that connects to the first of the addresses that answers.
-func (p *Proxy) dial(addresses string, timeouts conn.Timeouts) dialFunc {
+func (p *Proxy) dial(addresses string, timeouts imapclient.Timeouts) dialFunc {
 	if isSocket(addresses) {
 		return func(ctx context.Context) (net.Conn, string, error) {
 			dialer := net.Dialer{Timeout: timeouts.Dial}
@@ -232,13 +232,13 @@ func (p *Proxy) dial(addresses string, timeouts conn.Timeouts) dialFunc {
 			return nc, "", err
 		}
 	}
-	d := &conn.Dialer{Addr: addresses, Timeouts: timeouts, Check: notOwn(p.o.Config()), Addresses: &p.shared.addresses}
+	d := &imapclient.Dialer{Addr: addresses, Timeouts: timeouts, Check: notOwn(p.o.Config()), Addresses: &p.shared.addresses}
 	return d.DialTCP
 }
 
 // dialState is shared by the connections to backends. The zero value is empty.
 type dialState struct {
-	addresses addresses.Addresses
+	addresses deadaddresses.Addresses
 
 	mu    sync.Mutex
 	roots map[string]func() *x509.CertPool // by ca_file: the result of cafile.Watch

@@ -4,7 +4,7 @@ import (
 	"net"
 	"testing"
 
-	"github.com/starling-mail/starling/config"
+	"github.com/starling-mail/starling/internal/config"
 )
 
 // TestNotOwn: a node does not connect to itself, but to other servers on the same machine.

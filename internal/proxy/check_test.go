@@ -9,7 +9,7 @@ import (
 	"testing"
 
 	"github.com/starling-mail/starling/internal/proxy/health"
-	"github.com/starling-mail/starling/mailstore/upstream/conn"
+	"github.com/starling-mail/starling/internal/proxy/imapclient"
 )
 
 func (p *testProxy) backends() string {
@@ -83,8 +83,8 @@ func TestSymptomsAreObserved(t *testing.T) {
 		c, err := o.Servers[0].Dialer.Dial(t.Context())
 		must(t, err)
 		defer c.Close()
-		if c.Login(t.Context(), conn.Password(name, "x")) == nil {
-			must(t, c.Do(t.Context(), &conn.Noop{}))
+		if c.Login(t.Context(), imapclient.Password(name, "x")) == nil {
+			must(t, c.Do(t.Context(), &imapclient.Noop{}))
 		}
 		return p.Backends()[0].Symptoms()
 	}
@@ -126,9 +126,9 @@ func TestErrorsOutlastOtherSuccesses(t *testing.T) {
 	c, err := o.Servers[0].Dialer.Dial(t.Context())
 	must(t, err)
 	defer c.Close()
-	must(t, c.Login(t.Context(), conn.Password("ada", "x")))
-	c.Do(t.Context(), &conn.Status{Mailbox: "INBOX"})
-	must(t, c.Do(t.Context(), &conn.Noop{}))
+	must(t, c.Login(t.Context(), imapclient.Password("ada", "x")))
+	c.Do(t.Context(), &imapclient.Status{Mailbox: "INBOX"})
+	must(t, c.Do(t.Context(), &imapclient.Noop{}))
 	p.Backends()[0].Served(health.Commands, "bob", health.Result{Outcome: health.OK})
 	if got := p.Backends()[0].Symptoms().Errors; !slices.Equal(got.Accounts, []string{"ada@example.org"}) {
 		t.Errorf("errors %+v, want those of ada@example.org", got)

@@ -5,7 +5,7 @@ import (
 	"errors"
 	"testing"
 
-	"github.com/starling-mail/starling/auth"
+	"github.com/starling-mail/starling/internal/auth"
 	"github.com/starling-mail/starling/internal/proxy/passthrough"
 	"github.com/starling-mail/starling/mailbox"
 )

@@ -4,9 +4,9 @@ import (
 	"context"
 	"fmt"
 
-	"github.com/starling-mail/starling/auth"
-	"github.com/starling-mail/starling/config"
-	"github.com/starling-mail/starling/internal/proxy/gate"
+	"github.com/starling-mail/starling/internal/auth"
+	"github.com/starling-mail/starling/internal/config"
+	"github.com/starling-mail/starling/internal/frontend/gate"
 	"github.com/starling-mail/starling/internal/proxy/placement"
 )
 

@@ -10,20 +10,20 @@ import (
 
 	"github.com/emersion/go-smtp"
 
-	"github.com/starling-mail/starling/auth"
-	"github.com/starling-mail/starling/internal/diagnosis/callout"
-	"github.com/starling-mail/starling/internal/diagnosis/lmtpreply"
-	"github.com/starling-mail/starling/internal/diagnosis/stage"
+	"github.com/starling-mail/starling/internal/auth"
+	"github.com/starling-mail/starling/internal/lmtp/lmtpreply"
 	"github.com/starling-mail/starling/internal/proxy/director"
 	"github.com/starling-mail/starling/internal/proxy/health"
 	"github.com/starling-mail/starling/internal/proxy/passthrough"
+	"github.com/starling-mail/starling/internal/telemetry/callout"
+	"github.com/starling-mail/starling/internal/telemetry/clientstage"
 )
 
 // knowPassword makes "secret" the password with which ada has lately logged in.
 func (p *testProxy) knowPassword() {
-	p.o.Stages = new(stage.Recorder)
-	attempt := stage.Attempt{Stage: stage.Login, Address: client, User: "ada", Password: "secret"}
-	p.o.Stages.Record(attempt, 0, stage.Result{User: "ada@example.org"})
+	p.o.Stages = new(clientstage.Recorder)
+	attempt := clientstage.Attempt{Stage: clientstage.Login, Address: client, User: "ada", Password: "secret"}
+	p.o.Stages.Record(attempt, 0, clientstage.Result{User: "ada@example.org"})
 }
 
 // logInByPOP3 logs in as ada. answer gives the server's answer after its greeting.

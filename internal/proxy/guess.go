@@ -1,9 +1,9 @@
 package proxy
 
 import (
-	"github.com/starling-mail/starling/auth"
-	"github.com/starling-mail/starling/internal/diagnosis/stage"
+	"github.com/starling-mail/starling/internal/auth"
 	"github.com/starling-mail/starling/internal/proxy/passthrough"
+	"github.com/starling-mail/starling/internal/telemetry/clientstage"
 )
 
 // This file keeps the logins of guessers from counting against servers.
@@ -11,8 +11,8 @@ import (
 // Dovecot delays the logins from an address with wrong passwords, until Postfix gives up waiting and
 // answers 454. The wrong passwords may have come through another node.
 
-func (l Login) attempt() stage.Attempt {
-	return stage.Attempt{Stage: stage.Login, Address: l.Remote, User: l.User, Password: l.Password}
+func (l Login) attempt() clientstage.Attempt {
+	return clientstage.Attempt{Stage: clientstage.Login, Address: l.Remote, User: l.User, Password: l.Password}
 }
 
 // mayProvokeFailure reports whether a temporary failure of a login would say nothing about the server.

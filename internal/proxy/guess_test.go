@@ -4,16 +4,16 @@ import (
 	"fmt"
 	"testing"
 
-	"github.com/starling-mail/starling/auth"
-	"github.com/starling-mail/starling/internal/diagnosis/stage"
+	"github.com/starling-mail/starling/internal/auth"
+	"github.com/starling-mail/starling/internal/telemetry/clientstage"
 )
 
 // TestGuessersMarkNoServer: the same failures count if they are those of other clients.
 func TestGuessersMarkNoServer(t *testing.T) {
 	server := scriptedIMAP(t, refusing("LOGIN", "NO [UNAVAILABLE] Temporary authentication failure."))
 	p := startPool(t, "", server)
-	p.o.Stages = new(stage.Recorder)
-	p.o.Stages.Record(stage.Attempt{Stage: stage.Login, Address: client, User: "root"}, 0, stage.Result{Outcome: stage.Refused})
+	p.o.Stages = new(clientstage.Recorder)
+	p.o.Stages.Record(clientstage.Attempt{Stage: clientstage.Login, Address: client, User: "root"}, 0, clientstage.Result{Outcome: clientstage.Refused})
 	for i := range 5 {
 		p.logIn(client, fmt.Sprint("user", i), "guess")
 	}
@@ -30,12 +30,12 @@ func TestGuessersMarkNoServer(t *testing.T) {
 
 // TestSubmissionFailsOnlyForKnownCredentials: the wrong passwords may have come through another node.
 func TestSubmissionFailsOnlyForKnownCredentials(t *testing.T) {
-	p := New(Options{Stages: new(stage.Recorder)})
+	p := New(Options{Stages: new(clientstage.Recorder)})
 	l := Login{Remote: client, Credentials: auth.Credentials{Protocol: auth.ProtocolSMTP, User: "ada", Password: "secret"}}
 	if !p.mayProvokeFailure(l) {
 		t.Error("a stranger's failure counts")
 	}
-	p.o.Stages.Record(l.attempt(), 0, stage.Result{User: "ada"})
+	p.o.Stages.Record(l.attempt(), 0, clientstage.Result{User: "ada"})
 	if p.mayProvokeFailure(l) {
 		t.Error("a user's failure does not count")
 	}

@@ -9,17 +9,17 @@ import (
 	"sync"
 	"time"
 
-	"github.com/starling-mail/starling/auth"
-	"github.com/starling-mail/starling/config"
-	"github.com/starling-mail/starling/internal/diagnosis/lmtpreply"
-	"github.com/starling-mail/starling/internal/diagnosis/stage"
+	"github.com/starling-mail/starling/internal/auth"
+	"github.com/starling-mail/starling/internal/config"
+	"github.com/starling-mail/starling/internal/lmtp"
+	"github.com/starling-mail/starling/internal/lmtp/lmtpreply"
 	"github.com/starling-mail/starling/internal/proxy/health"
+	"github.com/starling-mail/starling/internal/proxy/imapclient"
 	"github.com/starling-mail/starling/internal/proxy/imaprelay"
 	"github.com/starling-mail/starling/internal/proxy/loginroute"
 	"github.com/starling-mail/starling/internal/proxy/passthrough"
 	"github.com/starling-mail/starling/internal/proxy/refusal"
-	"github.com/starling-mail/starling/lmtp"
-	"github.com/starling-mail/starling/mailstore/upstream/conn"
+	"github.com/starling-mail/starling/internal/telemetry/clientstage"
 )
 
 // This file reports the results of real traffic to package health.
@@ -61,7 +61,7 @@ func (p *Proxy) reportRefusedPassword(r *Route, l Login, err error) {
 	if p.o.Stages == nil || !manyServers(r.Upstream) || l.Password == "" || !p.o.Stages.IsKnown(l.attempt()) {
 		return
 	}
-	cause := stage.Result{Err: err}.Without(l.Password).Err
+	cause := clientstage.Result{Err: err}.Without(l.Password).Err
 	p.healthOf(r).Report(health.PasswordRefused, p.healthAccount(r.Upstream, r.LoginName), cause)
 }
 
@@ -90,9 +90,9 @@ func (p *Proxy) watchLogin(r *Route, l Login) (ended func(error)) {
 	}
 }
 
-// observeIMAP returns conn.Dialer.Observe for a backend.
-func (p *Proxy) observeIMAP(u *config.Upstream) func(address string) conn.Observer {
-	return func(address string) conn.Observer {
+// observeIMAP returns imapclient.Dialer.Observe for a backend.
+func (p *Proxy) observeIMAP(u *config.Upstream) func(address string) imapclient.Observer {
+	return func(address string) imapclient.Observer {
 		server := p.health.Server(u.Name, address)
 		server.Connecting(health.IMAP)
 		return &imapObserver{proxy: p, upstream: u, server: server, session: server.NewSession()}
@@ -128,14 +128,14 @@ func (o *imapObserver) LoggedIn(loginName, agent string, err error) {
 	if err == nil {
 		o.session.LoggedIn(o.account)
 	}
-	if err == nil || conn.ConnectionLimit(err) {
+	if err == nil || imapclient.ConnectionLimit(err) {
 		o.server.Limited(o.account, err)
 	}
 	asMaster := isMaster(o.upstream, loginName, agent)
 	if !asMaster && err == nil {
 		o.server.Performed(health.IMAP, health.PasswordLogin, o.account, health.OK)
 	}
-	if asMaster && (err == nil || conn.LoginRefused(err)) {
+	if asMaster && (err == nil || imapclient.LoginRefused(err)) {
 		o.server.UseMaster(masterFingerprint(o.upstream))
 		o.server.MasterLoggedIn(o.account, err)
 	}

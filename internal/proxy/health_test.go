@@ -19,19 +19,21 @@ import (
 	"github.com/emersion/go-imap/v2"
 	"github.com/emersion/go-smtp"
 
-	"github.com/starling-mail/starling/auth"
+	"github.com/starling-mail/starling/internal/auth"
 	"github.com/starling-mail/starling/internal/proxy/director"
 	"github.com/starling-mail/starling/internal/proxy/health"
+	"github.com/starling-mail/starling/internal/proxy/imapclient"
 	"github.com/starling-mail/starling/internal/proxy/passthrough"
-	"github.com/starling-mail/starling/mailstore/upstream/conn"
 )
 
 func TestOutcomes(t *testing.T) {
 	no := func(command string, code imap.ResponseCode, text string) error {
-		return &conn.StatusError{Command: command, Type: imap.StatusResponseTypeNo, Code: code, Text: text}
+		return &imapclient.StatusError{Command: command, Type: imap.StatusResponseTypeNo, Code: code, Text: text}
 	}
-	dial := func(err error) error { return &conn.NetworkError{Op: "dial", Err: &net.OpError{Op: "dial", Err: err}} }
-	read := func(err error) error { return &conn.NetworkError{Op: "read", Err: err} }
+	dial := func(err error) error {
+		return &imapclient.NetworkError{Op: "dial", Err: &net.OpError{Op: "dial", Err: err}}
+	}
+	read := func(err error) error { return &imapclient.NetworkError{Op: "read", Err: err} }
 	lmtp := func(code int, enhanced smtp.EnhancedCode, text string) error {
 		return &smtp.SMTPError{Code: code, EnhancedCode: enhanced, Message: text}
 	}
@@ -48,13 +50,13 @@ func TestOutcomes(t *testing.T) {
 		{connectionResult, read(context.Canceled), health.Neutral},
 		{connectionResult, read(context.DeadlineExceeded), health.Busy},
 		{connectionResult, read(io.ErrUnexpectedEOF), health.Busy},
-		{connectionResult, &conn.ByeError{Text: "Server shutting down"}, health.Unexplained},
-		{connectionResult, &conn.ByeError{Text: "Too many connections"}, health.Busy},
-		{connectionResult, &conn.ByeError{Text: "Disconnected: Auth process broken"}, health.Failed},
+		{connectionResult, &imapclient.ByeError{Text: "Server shutting down"}, health.Unexplained},
+		{connectionResult, &imapclient.ByeError{Text: "Too many connections"}, health.Busy},
+		{connectionResult, &imapclient.ByeError{Text: "Disconnected: Auth process broken"}, health.Failed},
 		{connectionResult, &textproto.Error{Code: 421}, health.Busy},
 		{connectionResult, &textproto.Error{Code: 554}, health.Refused},
 		{connectionResult, passthrough.ErrTurnedAway, health.Unexplained},
-		{connectionResult, &conn.NetworkError{Op: "TLS", Err: errors.New("bad certificate")}, health.Refused},
+		{connectionResult, &imapclient.NetworkError{Op: "TLS", Err: errors.New("bad certificate")}, health.Refused},
 
 		{imapLoginResult, nil, health.OK},
 		{imapLoginResult, no("LOGIN", "AUTHENTICATIONFAILED", "Authentication failed."), health.Neutral},
@@ -63,12 +65,12 @@ func TestOutcomes(t *testing.T) {
 		{imapLoginResult, no("LOGIN", "", "Login failed: generic failure"), health.Failed},
 		{imapLoginResult, no("LOGIN", "UNAVAILABLE", perUser), health.Neutral},
 		{imapLoginResult, no("LOGIN", "CONTACTADMIN", "Account temporarily disabled"), health.Neutral},
-		{imapLoginResult, &conn.ByeError{Text: "Internal error occurred"}, health.Unexplained},
-		{imapLoginResult, &conn.ByeError{Text: "Connection queue full"}, health.Unexplained},
-		{imapLoginResult, &conn.ByeError{Text: "Account is locked"}, health.Neutral},
+		{imapLoginResult, &imapclient.ByeError{Text: "Internal error occurred"}, health.Unexplained},
+		{imapLoginResult, &imapclient.ByeError{Text: "Connection queue full"}, health.Unexplained},
+		{imapLoginResult, &imapclient.ByeError{Text: "Account is locked"}, health.Neutral},
 		{imapLoginResult, no("LOGIN", "", "Zugriff verweigert"), health.Neutral},
 		{imapLoginResult, read(os.ErrDeadlineExceeded), health.Busy},
-		{imapLoginResult, read(conn.ErrClosed), health.Neutral},
+		{imapLoginResult, read(imapclient.ErrClosed), health.Neutral},
 
 		{commandResult, nil, health.OK},
 		{commandResult, no("SELECT", "SERVERBUG", "Internal error occurred."), health.Failed},
@@ -77,7 +79,7 @@ func TestOutcomes(t *testing.T) {
 		{commandResult, no("UID FETCH", "UNAVAILABLE", "Request is throttled"), health.Neutral},
 		{commandResult, read(os.ErrDeadlineExceeded), health.Failed},
 		{commandResult, read(context.DeadlineExceeded), health.Neutral},
-		{commandResult, &conn.ByeError{Text: "Kicked"}, health.Neutral},
+		{commandResult, &imapclient.ByeError{Text: "Kicked"}, health.Neutral},
 
 		{deliveryResult, nil, health.OK},
 		{deliveryResult, lmtp(451, smtp.EnhancedCode{4, 3, 0}, "Temporary internal error"), health.Failed},
@@ -219,11 +221,11 @@ func TestCommandsAreObserved(t *testing.T) {
 	p := start(t, fmt.Sprintf("address = '%s'\ntls = 'none'", server), nil)
 	o, err := p.StoreOptions(p.o.Config())
 	must(t, err)
-	for _, a := range []conn.Auth{conn.Password("ada", "x"), conn.Password("bob", "x"), conn.Password("cat", "x")} {
+	for _, a := range []imapclient.Auth{imapclient.Password("ada", "x"), imapclient.Password("bob", "x"), imapclient.Password("cat", "x")} {
 		c, err := o.Servers[0].Dialer.Dial(t.Context())
 		must(t, err)
 		must(t, c.Login(t.Context(), a))
-		c.Do(t.Context(), &conn.Status{Mailbox: "INBOX"}, &conn.Noop{})
+		c.Do(t.Context(), &imapclient.Status{Mailbox: "INBOX"}, &imapclient.Noop{})
 		c.Close()
 	}
 	if got := p.states(server); got != "imap commands failing" {
@@ -245,7 +247,7 @@ func TestByeAfterLogin(t *testing.T) {
 			if answered {
 				o.Completed("ENABLE", nil)
 			}
-			o.Completed("NAMESPACE", &conn.ByeError{Text: "Internal error occurred. Refer to server log for more information."})
+			o.Completed("NAMESPACE", &imapclient.ByeError{Text: "Internal error occurred. Refer to server log for more information."})
 			o.Closed()
 		}
 		if got := p.states("127.0.0.1:1"); got != want {
@@ -262,7 +264,7 @@ func TestHangingListIsObserved(t *testing.T) {
 		for _, user := range []string{"ada", "bob", "cat"} {
 			o := observe("127.0.0.1:1")
 			o.LoggedIn(user, "", nil)
-			o.Completed("LIST", &conn.NetworkError{Op: "read", Err: cause})
+			o.Completed("LIST", &imapclient.NetworkError{Op: "read", Err: cause})
 		}
 		if got := p.states("127.0.0.1:1"); got != want {
 			t.Errorf("%v: the server is %q, want %q", cause, got, want)
@@ -278,7 +280,7 @@ func TestDroppedIdleIsObserved(t *testing.T) {
 		o := observe("127.0.0.1:1")
 		o.LoggedIn("ada", "", nil)
 		o.Closed()
-		o.Completed("IDLE", &conn.NetworkError{Op: "read", Err: cause})
+		o.Completed("IDLE", &imapclient.NetworkError{Op: "read", Err: cause})
 		got := p.Health().Server("mail", "127.0.0.1:1").Symptoms()
 		if want := cause == syscall.ETIMEDOUT; got.StuckInIdle != want || (got.Stuck.Err != nil) != want {
 			t.Errorf("%v: %+v", cause, got)

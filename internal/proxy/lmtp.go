@@ -5,9 +5,9 @@ import (
 	"errors"
 	"fmt"
 
-	"github.com/starling-mail/starling/auth"
-	"github.com/starling-mail/starling/config"
-	"github.com/starling-mail/starling/lmtp"
+	"github.com/starling-mail/starling/internal/auth"
+	"github.com/starling-mail/starling/internal/config"
+	"github.com/starling-mail/starling/internal/lmtp"
 	"github.com/starling-mail/starling/mailbox"
 )
 

@@ -3,10 +3,10 @@ package proxy
 import (
 	"slices"
 
-	"github.com/starling-mail/starling/auth/source"
-	"github.com/starling-mail/starling/config"
-	"github.com/starling-mail/starling/internal/diagnosis/callout"
+	"github.com/starling-mail/starling/internal/auth/source"
+	"github.com/starling-mail/starling/internal/config"
 	"github.com/starling-mail/starling/internal/proxy/health"
+	"github.com/starling-mail/starling/internal/telemetry/callout"
 )
 
 // An LMTPServer is the LMTP service of a backend's server.

@@ -7,11 +7,11 @@ import (
 	"slices"
 	"strings"
 
-	"github.com/starling-mail/starling/auth"
-	"github.com/starling-mail/starling/auth/source"
-	"github.com/starling-mail/starling/config"
+	"github.com/starling-mail/starling/internal/auth"
+	"github.com/starling-mail/starling/internal/auth/source"
+	"github.com/starling-mail/starling/internal/config"
+	"github.com/starling-mail/starling/internal/proxy/imapclient"
 	"github.com/starling-mail/starling/internal/proxy/loginroute"
-	"github.com/starling-mail/starling/mailstore/upstream/conn"
 )
 
 // A lookup asks the source of a backend about one login.
@@ -171,14 +171,16 @@ func (k *lookup) apply(entry source.Location) error {
 }
 
 // entryAuth returns loginroute.Account.LookupAuth for an entry.
-func entryAuth(entry source.Location) func(loginName string) conn.Auth {
+func entryAuth(entry source.Location) func(loginName string) imapclient.Auth {
 	switch {
 	case entry.Password == "":
 		return nil
 	case entry.Master != "":
-		return func(loginName string) conn.Auth { return conn.SASLPlain(loginName, entry.Master, entry.Password) }
+		return func(loginName string) imapclient.Auth {
+			return imapclient.SASLPlain(loginName, entry.Master, entry.Password)
+		}
 	}
-	return func(loginName string) conn.Auth { return conn.Password(loginName, entry.Password) }
+	return func(loginName string) imapclient.Auth { return imapclient.Password(loginName, entry.Password) }
 }
 
 // rename applies the user's own names in the source, of which the first counts.

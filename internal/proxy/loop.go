@@ -9,8 +9,8 @@ import (
 	"slices"
 	"strings"
 
-	"github.com/starling-mail/starling/config"
-	"github.com/starling-mail/starling/mailstore/upstream/conn"
+	"github.com/starling-mail/starling/internal/config"
+	"github.com/starling-mail/starling/internal/proxy/imapclient"
 )
 
 // This file finds backends that lead back to the nodes, such as through their load balancer.
@@ -31,22 +31,22 @@ func probeValue(upstream, address string) string {
 
 // LeadsBack reports whether c, a new connection to a backend's server at address, has reached a node
 // that would pass its logins to the same address again.
-func LeadsBack(ctx context.Context, c *conn.Conn, upstream, address string) bool {
+func LeadsBack(ctx context.Context, c *imapclient.Conn, upstream, address string) bool {
 	// server.greeting may hide the name. Few other servers offer LANGUAGE before the login.
 	mayBeStarling := strings.HasPrefix(c.Greeting(), "Starling") || c.Caps().Has("LANGUAGE")
 	if !mayBeStarling {
 		return false
 	}
 	field := [2]string{probeField, probeValue(upstream, address)}
-	id := conn.ID{Fields: [][2]string{field}}
+	id := imapclient.ID{Fields: [][2]string{field}}
 	err := c.Do(ctx, &id)
 	return err == nil && slices.Contains(id.Server, field)
 }
 
 // noLoop returns a function that refuses connections that lead back to the nodes. Otherwise one login
 // would circle until the load balancer or a node runs out of connections.
-func noLoop(upstream string) func(context.Context, *conn.Conn, string) error {
-	return func(ctx context.Context, c *conn.Conn, address string) error {
+func noLoop(upstream string) func(context.Context, *imapclient.Conn, string) error {
+	return func(ctx context.Context, c *imapclient.Conn, address string) error {
 		if LeadsBack(ctx, c, upstream, address) {
 			return fmt.Errorf("%s leads back to the nodes", address)
 		}

@@ -3,8 +3,8 @@ package proxy
 import (
 	"sync"
 
-	"github.com/starling-mail/starling/auth"
-	"github.com/starling-mail/starling/auth/source"
+	"github.com/starling-mail/starling/internal/auth"
+	"github.com/starling-mail/starling/internal/auth/source"
 )
 
 // namedServers are the servers that lookups have named for successful logins. The zero value is empty.

@@ -9,12 +9,12 @@ import (
 	"slices"
 	"time"
 
-	"github.com/starling-mail/starling/config"
-	"github.com/starling-mail/starling/imapserver/stream"
-	"github.com/starling-mail/starling/internal/base/cafile"
+	"github.com/starling-mail/starling/internal/config"
+	"github.com/starling-mail/starling/internal/network/cafile"
+	"github.com/starling-mail/starling/internal/network/clientconn"
 	"github.com/starling-mail/starling/internal/proxy/connpool"
-	"github.com/starling-mail/starling/mailstore/upstream"
-	"github.com/starling-mail/starling/mailstore/upstream/conn"
+	"github.com/starling-mail/starling/internal/proxy/imapclient"
+	"github.com/starling-mail/starling/internal/proxy/upstream"
 )
 
 // revision changes with all settings of a backend for which its connections must be made again. The users,
@@ -117,8 +117,8 @@ func (p *Proxy) StoreOptions(c *config.Config) (upstream.StoreOptions, error) {
 		dialer.Check = notOwn(c)
 		dialer.CheckServer = noLoop(u.Name)
 		dialer.Addresses = &p.shared.addresses
-		dialer.RenewedTimeouts = func() conn.Timeouts { return timeouts(p.renewed(u)) }
-		dialer.RenewedLimits = func() conn.Limits { return limits(p.renewed(u)) }
+		dialer.RenewedTimeouts = func() imapclient.Timeouts { return timeouts(p.renewed(u)) }
+		dialer.RenewedLimits = func() imapclient.Limits { return limits(p.renewed(u)) }
 		dialer.Observe = p.observeIMAP(u)
 		out.Servers = append(out.Servers, p.serverOptions(u, &c.Proxy, dialer))
 	}
@@ -126,7 +126,7 @@ func (p *Proxy) StoreOptions(c *config.Config) (upstream.StoreOptions, error) {
 }
 
 // serverOptions returns the options of package upstream for one backend.
-func (p *Proxy) serverOptions(u *config.Upstream, common *config.Proxy, dialer *conn.Dialer) upstream.ServerOptions {
+func (p *Proxy) serverOptions(u *config.Upstream, common *config.Proxy, dialer *imapclient.Dialer) upstream.ServerOptions {
 	o := upstream.ServerOptions{
 		ManyServers: manyServers(u),
 		Name:        u.Name,
@@ -170,12 +170,12 @@ func (p *Proxy) serverOptions(u *config.Upstream, common *config.Proxy, dialer *
 const deflateLevel = 5
 
 // Dialer returns the Dialer for a backend. It fails if the file with the CAs cannot be read.
-func Dialer(u *config.Upstream) (*conn.Dialer, error) {
+func Dialer(u *config.Upstream) (*imapclient.Dialer, error) {
 	roots, err := cafile.Watch(u.CAFile)
 	if err != nil {
 		return nil, err
 	}
-	d := &conn.Dialer{
+	d := &imapclient.Dialer{
 		Addr:      u.HostPort(),
 		Security:  security(u),
 		TLS:       &tls.Config{ServerName: u.ServerName},
@@ -185,7 +185,7 @@ func Dialer(u *config.Upstream) (*conn.Dialer, error) {
 		Timeouts:  timeouts(u),
 	}
 	if u.Compress {
-		d.Deflate, err = stream.NewDeflate(deflateLevel)
+		d.Deflate, err = clientconn.NewDeflate(deflateLevel)
 		if err != nil {
 			return nil, err
 		}
@@ -193,8 +193,8 @@ func Dialer(u *config.Upstream) (*conn.Dialer, error) {
 	return d, nil
 }
 
-func limits(u *config.Upstream) conn.Limits {
-	return conn.Limits{
+func limits(u *config.Upstream) imapclient.Limits {
+	return imapclient.Limits{
 		Response: int64(u.MaxResponse),
 		Value:    int(u.MaxValue),
 		Memory:   int(u.MaxMemory),
@@ -216,8 +216,8 @@ func (p *Proxy) renewed(u *config.Upstream) *config.Upstream {
 	return u
 }
 
-func timeouts(u *config.Upstream) conn.Timeouts {
-	return conn.Timeouts{
+func timeouts(u *config.Upstream) imapclient.Timeouts {
+	return imapclient.Timeouts{
 		Dial:      u.DialTimeout,
 		TLS:       u.TLSTimeout,
 		Login:     u.LoginTimeout,

@@ -7,10 +7,10 @@ import (
 	"testing"
 	"time"
 
-	"github.com/starling-mail/starling/config"
+	"github.com/starling-mail/starling/internal/config"
 	"github.com/starling-mail/starling/internal/proxy/connpool"
-	"github.com/starling-mail/starling/mailstore/upstream"
-	"github.com/starling-mail/starling/mailstore/upstream/conn"
+	"github.com/starling-mail/starling/internal/proxy/imapclient"
+	"github.com/starling-mail/starling/internal/proxy/upstream"
 )
 
 // TestUpstreamOptions: each key of a backend's configuration sets the right option. To prove
@@ -97,13 +97,13 @@ master_password = "p"
 	o := list[0]
 	const s = time.Second
 	d := o.Dialer
-	if d.Addr != "imap.example.org:993" || d.Security != conn.TLS || d.TLS.ServerName != "mail.example.org" || d.Deflate == nil {
+	if d.Addr != "imap.example.org:993" || d.Security != imapclient.TLS || d.TLS.ServerName != "mail.example.org" || d.Deflate == nil {
 		t.Errorf("dialer %+v, want the configured address, TLS name and compression", d)
 	}
-	if want := (conn.Limits{Response: 127 << 10, Value: 128 << 10, Memory: 129 << 10, Skip: 130 << 10, Depth: 131, Items: 132}); d.Limits != want {
+	if want := (imapclient.Limits{Response: 127 << 10, Value: 128 << 10, Memory: 129 << 10, Skip: 130 << 10, Depth: 131, Items: 132}); d.Limits != want {
 		t.Errorf("got %+v, want %+v", d.Limits, want)
 	}
-	timeouts := conn.Timeouts{Dial: 22 * s, TLS: 23 * s, Login: 24 * s, Response: 25 * s, Command: 25 * s, Write: 26 * s, Keepalive: 27 * s}
+	timeouts := imapclient.Timeouts{Dial: 22 * s, TLS: 23 * s, Login: 24 * s, Response: 25 * s, Command: 25 * s, Write: 26 * s, Keepalive: 27 * s}
 	if d.Timeouts != timeouts {
 		t.Errorf("got %+v, want %+v", d.Timeouts, timeouts)
 	}
@@ -135,7 +135,7 @@ master_password = "p"
 			}
 		}
 	}
-	if o := list[1]; o.Dialer.Security != conn.Plain || o.Dialer.Addr != "127.0.0.1:143" || o.Dialer.Deflate != nil {
+	if o := list[1]; o.Dialer.Security != imapclient.Plain || o.Dialer.Addr != "127.0.0.1:143" || o.Dialer.Deflate != nil {
 		t.Errorf("options %+v, want 127.0.0.1:143 without TLS and compression", o)
 	}
 }

@@ -13,12 +13,12 @@ import (
 	"github.com/emersion/go-imap/v2"
 	"github.com/emersion/go-smtp"
 
-	"github.com/starling-mail/starling/internal/base/shortage"
-	"github.com/starling-mail/starling/internal/diagnosis/lmtpreply"
+	"github.com/starling-mail/starling/internal/lmtp/lmtpreply"
+	"github.com/starling-mail/starling/internal/network/shortage"
 	"github.com/starling-mail/starling/internal/proxy/health"
+	"github.com/starling-mail/starling/internal/proxy/imapclient"
 	"github.com/starling-mail/starling/internal/proxy/passthrough"
 	"github.com/starling-mail/starling/internal/proxy/refusal"
-	"github.com/starling-mail/starling/mailstore/upstream/conn"
 )
 
 // This file decides what an error shows about a server. In doubt it shows nothing: clients can
@@ -55,7 +55,7 @@ func imapLoginResult(err error) health.Result {
 	switch {
 	case err == nil:
 		outcome = health.OK
-	case isLocal(err), conn.LoginRefused(err):
+	case isLocal(err), imapclient.LoginRefused(err):
 		outcome = health.Neutral
 	case isServerError(err) && lacksSession(err):
 		outcome = health.Unexplained
@@ -167,19 +167,19 @@ func (r quotedReply) Error() string {
 // isServerError reports whether an IMAP server blames itself for a refusal (RFC 5530 §3). Dovecot
 // also sends UNAVAILABLE if one user has too many connections.
 func isServerError(err error) bool {
-	_, refused := errors.AsType[*conn.StatusError](err)
+	_, refused := errors.AsType[*imapclient.StatusError](err)
 	if !refused {
 		return false
 	}
-	switch conn.ReasonOf(err) {
-	case conn.TooManyConnections, conn.Throttled, conn.Locked, conn.Outdated:
+	switch imapclient.ReasonOf(err) {
+	case imapclient.TooManyConnections, imapclient.Throttled, imapclient.Locked, imapclient.Outdated:
 		return false
 	}
-	switch conn.CodeOf(err) {
+	switch imapclient.CodeOf(err) {
 	case imap.ResponseCodeUnavailable, imap.ResponseCodeServerBug:
 		return true
 	case "":
-		return conn.ReasonOf(err) == conn.Temporary
+		return imapclient.ReasonOf(err) == imapclient.Temporary
 	}
 	return false
 }
@@ -190,16 +190,16 @@ func lacksSession(err error) bool { return strings.Contains(err.Error(), "Intern
 
 // isAuthOutage recognises Dovecot's words when its authentication process does not work.
 func isAuthOutage(err error) bool {
-	if errors.Is(err, conn.ErrAuthNotReady) {
+	if errors.Is(err, imapclient.ErrAuthNotReady) {
 		return true
 	}
-	bye, ok := errors.AsType[*conn.ByeError](err)
+	bye, ok := errors.AsType[*imapclient.ByeError](err)
 	return ok && strings.Contains(strings.ToLower(bye.Text), "auth process")
 }
 
 // isLocal reports whether this node has ended an attempt, or lacks the resources for it.
 func isLocal(err error) bool {
-	for _, local := range []error{context.Canceled, net.ErrClosed, conn.ErrClosed} {
+	for _, local := range []error{context.Canceled, net.ErrClosed, imapclient.ErrClosed} {
 		if errors.Is(err, local) {
 			return true
 		}
@@ -227,13 +227,13 @@ func isHangUp(err error) bool {
 }
 
 func isBye(err error) bool {
-	_, bye := errors.AsType[*conn.ByeError](err)
+	_, bye := errors.AsType[*imapclient.ByeError](err)
 	return bye
 }
 
 // byeScope returns the thing that a BYE before the end of a login blames.
 func byeScope(err error) refusal.Scope {
-	bye, ok := errors.AsType[*conn.ByeError](err)
+	bye, ok := errors.AsType[*imapclient.ByeError](err)
 	if !ok {
 		return refusal.Unknown
 	}
@@ -243,11 +243,11 @@ func byeScope(err error) refusal.Scope {
 // isBusyGreeting reports whether a server has said that it has no room for a new connection.
 func isBusyGreeting(err error) bool {
 	reply, replied := errors.AsType[*textproto.Error](err)
-	return replied && reply.Code == smtpClosing || conn.ConnectionLimit(err) || byeScope(err) == refusal.Connections
+	return replied && reply.Code == smtpClosing || imapclient.ConnectionLimit(err) || byeScope(err) == refusal.Connections
 }
 
 // isTurnedAway reports whether a server has refused a new connection by a response.
 func isTurnedAway(err error) bool {
-	_, refused := errors.AsType[*conn.StatusError](err)
+	_, refused := errors.AsType[*imapclient.StatusError](err)
 	return refused || isBye(err) || errors.Is(err, passthrough.ErrTurnedAway)
 }

@@ -4,10 +4,10 @@ import (
 	"fmt"
 	"slices"
 
-	"github.com/starling-mail/starling/auth"
-	"github.com/starling-mail/starling/auth/source"
-	"github.com/starling-mail/starling/config"
-	"github.com/starling-mail/starling/internal/base/hostport"
+	"github.com/starling-mail/starling/internal/auth"
+	"github.com/starling-mail/starling/internal/auth/source"
+	"github.com/starling-mail/starling/internal/config"
+	"github.com/starling-mail/starling/internal/network/hostport"
 	"github.com/starling-mail/starling/internal/proxy/passthrough"
 )
 

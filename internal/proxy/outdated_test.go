@@ -5,8 +5,8 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/starling-mail/starling/auth"
-	"github.com/starling-mail/starling/config"
+	"github.com/starling-mail/starling/internal/auth"
+	"github.com/starling-mail/starling/internal/config"
 	"github.com/starling-mail/starling/internal/proxy/passthrough"
 )
 

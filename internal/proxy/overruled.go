@@ -6,9 +6,9 @@ import (
 	"slices"
 	"strings"
 
-	"github.com/starling-mail/starling/auth"
-	"github.com/starling-mail/starling/config"
-	"github.com/starling-mail/starling/internal/proxy/gate"
+	"github.com/starling-mail/starling/internal/auth"
+	"github.com/starling-mail/starling/internal/config"
+	"github.com/starling-mail/starling/internal/frontend/gate"
 	"github.com/starling-mail/starling/internal/proxy/placement"
 )
 
@@ -101,7 +101,7 @@ func (r *Route) addNamedServer() (err error) {
 }
 
 // mayBeAt reports whether a route, whose server only a lookup has set, agrees with a place in the form
-// of plan.Request.To.
+// of migrationplan.Request.To.
 func (r *Route) mayBeAt(place string) bool {
 	upstream, address, _ := strings.Cut(place, "/")
 	switch {
@@ -115,7 +115,7 @@ func (r *Route) mayBeAt(place string) bool {
 	return address == r.Address
 }
 
-// LeadsTo reports whether a user is served at a place, which has the form of plan.Request.To.
+// LeadsTo reports whether a user is served at a place, which has the form of migrationplan.Request.To.
 func (p *Proxy) LeadsTo(ctx context.Context, user, place string) (bool, error) {
 	if !p.Serves(user) {
 		return place == placement.LocalName, nil

@@ -9,8 +9,8 @@ import (
 	"testing"
 	"time"
 
-	"github.com/starling-mail/starling/auth"
-	"github.com/starling-mail/starling/internal/passwordprobe"
+	"github.com/starling-mail/starling/internal/auth"
+	"github.com/starling-mail/starling/internal/auth/passwordprobe"
 )
 
 // TestPasswordProbes: the server checks only bob's password.

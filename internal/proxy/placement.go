@@ -7,9 +7,9 @@ import (
 	"strings"
 	"time"
 
-	"github.com/starling-mail/starling/auth"
-	"github.com/starling-mail/starling/internal/base/hostport"
-	"github.com/starling-mail/starling/internal/proxy/gate"
+	"github.com/starling-mail/starling/internal/auth"
+	"github.com/starling-mail/starling/internal/frontend/gate"
+	"github.com/starling-mail/starling/internal/network/hostport"
 	"github.com/starling-mail/starling/internal/proxy/placement"
 )
 

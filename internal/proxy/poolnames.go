@@ -3,8 +3,8 @@ package proxy
 import (
 	"sync"
 
-	"github.com/starling-mail/starling/internal/base/hostport"
 	"github.com/starling-mail/starling/internal/base/lru"
+	"github.com/starling-mail/starling/internal/network/hostport"
 )
 
 // isPoolHost reports whether a pool lists a host among its servers.

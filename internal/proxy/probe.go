@@ -12,11 +12,11 @@ import (
 	"slices"
 	"time"
 
-	"github.com/starling-mail/starling/config"
-	"github.com/starling-mail/starling/imapserver/stream"
+	"github.com/starling-mail/starling/internal/config"
+	"github.com/starling-mail/starling/internal/network/clientconn"
 	"github.com/starling-mail/starling/internal/proxy/director"
 	"github.com/starling-mail/starling/internal/proxy/health"
-	"github.com/starling-mail/starling/mailstore/upstream/conn"
+	"github.com/starling-mail/starling/internal/proxy/imapclient"
 )
 
 // Probe returns the probe for the servers of a pool.
@@ -44,7 +44,7 @@ func probeResult(err error) health.Result {
 	return result
 }
 
-func (p *Proxy) probeIMAP(ctx context.Context, u *config.Upstream, dialer *conn.Dialer, address string) error {
+func (p *Proxy) probeIMAP(ctx context.Context, u *config.Upstream, dialer *imapclient.Dialer, address string) error {
 	server := p.health.Server(u.Name, address)
 	dialer = dialer.To(address, dialer.Security)
 	dialer.Check = notOwn(p.o.Config())
@@ -90,7 +90,7 @@ func (p *Proxy) probeAt(ctx context.Context, u *config.Upstream, protocol string
 	defer socket.Close()
 	defer context.AfterFunc(ctx, func() { socket.SetDeadline(time.Now()) })()
 	if slices.Contains(u.SendProxy, configNames[protocol]) {
-		if err := stream.WriteProxyHeader(socket, netip.Addr{}); err != nil {
+		if err := clientconn.WriteProxyHeader(socket, netip.Addr{}); err != nil {
 			return err
 		}
 	}
@@ -105,7 +105,7 @@ func (p *Proxy) probeAt(ctx context.Context, u *config.Upstream, protocol string
 		return p.probeLMTP(socket, config)
 	}
 	var from io.Reader = socket
-	if server.Security == conn.TLS {
+	if server.Security == imapclient.TLS {
 		from = tls.Client(socket, config)
 	}
 	_, err = from.Read(make([]byte, 1))

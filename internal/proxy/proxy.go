@@ -9,18 +9,18 @@ import (
 	"github.com/rs/zerolog"
 	"golang.org/x/sync/singleflight"
 
-	"github.com/starling-mail/starling/auth"
-	"github.com/starling-mail/starling/auth/source"
-	"github.com/starling-mail/starling/config"
-	"github.com/starling-mail/starling/internal/diagnosis/callout"
-	"github.com/starling-mail/starling/internal/diagnosis/stage"
-	"github.com/starling-mail/starling/internal/oauth/grant"
+	"github.com/starling-mail/starling/internal/auth"
+	"github.com/starling-mail/starling/internal/auth/source"
+	"github.com/starling-mail/starling/internal/config"
+	"github.com/starling-mail/starling/internal/mailstore"
 	"github.com/starling-mail/starling/internal/proxy/director"
 	"github.com/starling-mail/starling/internal/proxy/health"
+	"github.com/starling-mail/starling/internal/proxy/oauth/grant"
 	"github.com/starling-mail/starling/internal/proxy/placement"
+	"github.com/starling-mail/starling/internal/proxy/upstream"
+	"github.com/starling-mail/starling/internal/telemetry/callout"
+	"github.com/starling-mail/starling/internal/telemetry/clientstage"
 	"github.com/starling-mail/starling/mailbox"
-	"github.com/starling-mail/starling/mailstore"
-	"github.com/starling-mail/starling/mailstore/upstream"
 )
 
 // Options configure a Proxy.
@@ -31,7 +31,7 @@ type Options struct {
 	// Entries has the grants of backends with login = "oauth". It is nil without a store.
 	Entries mailstore.Entries
 	// Stages tells guessers from users. If it is nil, all failed logins count against their servers.
-	Stages *stage.Recorder
+	Stages *clientstage.Recorder
 	// AtConnectionLimit is called if a backend refuses a relayed login because the account has too
 	// many connections. It must not block, and may be nil.
 	AtConnectionLimit func(mailbox.AccountID)

@@ -3,11 +3,11 @@ package proxy
 import (
 	"context"
 
-	"github.com/starling-mail/starling/config"
+	"github.com/starling-mail/starling/internal/config"
 	"github.com/starling-mail/starling/internal/proxy/connpool"
 	"github.com/starling-mail/starling/internal/proxy/director"
 	"github.com/starling-mail/starling/internal/proxy/health"
-	"github.com/starling-mail/starling/mailstore/upstream"
+	"github.com/starling-mail/starling/internal/proxy/upstream"
 )
 
 // bindPlace makes a place last as long as a hold.

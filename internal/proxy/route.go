@@ -7,13 +7,13 @@ import (
 	"net/netip"
 	"time"
 
-	"github.com/starling-mail/starling/auth"
-	"github.com/starling-mail/starling/auth/source"
-	"github.com/starling-mail/starling/internal/diagnosis/lmtpreply"
+	"github.com/starling-mail/starling/internal/auth"
+	"github.com/starling-mail/starling/internal/auth/source"
+	"github.com/starling-mail/starling/internal/lmtp/lmtpreply"
 	"github.com/starling-mail/starling/internal/proxy/director"
+	"github.com/starling-mail/starling/internal/proxy/imapclient"
 	"github.com/starling-mail/starling/internal/proxy/loginroute"
 	"github.com/starling-mail/starling/mailbox"
-	"github.com/starling-mail/starling/mailstore/upstream/conn"
 )
 
 // protocolLMTP is the Protocol of a delivery.
@@ -43,10 +43,10 @@ type Route struct {
 	Account
 	Server
 
-	Own conn.Auth // the client's credentials, with the name on the server
+	Own imapclient.Auth // the client's credentials, with the name on the server
 	// Master opens the account without the client's credentials. It comes from the lookup, or from
 	// login = "master", and may be nil.
-	Master *conn.Auth
+	Master *imapclient.Auth
 	// Verified means that the lookup has verified the client's password.
 	Verified bool
 

@@ -13,15 +13,15 @@ import (
 	"testing"
 	"time"
 
-	"github.com/starling-mail/starling/auth"
-	"github.com/starling-mail/starling/auth/source"
-	"github.com/starling-mail/starling/config"
+	"github.com/starling-mail/starling/e2e/upstreamtest"
+	"github.com/starling-mail/starling/internal/auth"
+	"github.com/starling-mail/starling/internal/auth/source"
+	"github.com/starling-mail/starling/internal/config"
 	"github.com/starling-mail/starling/internal/proxy/director"
+	"github.com/starling-mail/starling/internal/proxy/imapclient"
 	"github.com/starling-mail/starling/internal/proxy/passthrough"
+	"github.com/starling-mail/starling/internal/proxy/upstream"
 	"github.com/starling-mail/starling/mailbox"
-	"github.com/starling-mail/starling/mailstore/upstream"
-	"github.com/starling-mail/starling/mailstore/upstream/conn"
-	"github.com/starling-mail/starling/mailstore/upstream/upstreamtest"
 )
 
 // describe returns the account, the name on the server and the server of a route, or the kind of error.
@@ -36,7 +36,7 @@ func describe(r *Route, err error) string {
 	case err != nil:
 		return err.Error()
 	}
-	security := map[conn.Security]string{conn.TLS: "tls", conn.StartTLS: "starttls", conn.Plain: "plain"}[r.Security]
+	security := map[imapclient.Security]string{imapclient.TLS: "tls", imapclient.StartTLS: "starttls", imapclient.Plain: "plain"}[r.Security]
 	return fmt.Sprintf("%s as %s at %s %s", r.Name, r.LoginName, r.Address, security)
 }
 
@@ -282,7 +282,7 @@ func TestRefusals(t *testing.T) {
 			t.Errorf("%v became %v", c[0], got)
 		}
 	}
-	answer := new(conn.StatusError)
+	answer := new(imapclient.StatusError)
 	answer.Code, answer.Text = "ALERT", "app password required"
 	err := authError(fmt.Errorf("%w: %w", upstream.ErrCredentials, answer))
 	if refused, ok := errors.AsType[*auth.RefusedError](err); !ok || refused.Code != "ALERT" || refused.Text != answer.Text || !errors.Is(err, auth.ErrCredentials) {

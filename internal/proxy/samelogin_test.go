@@ -7,9 +7,9 @@ import (
 	"sync"
 	"testing"
 
-	"github.com/starling-mail/starling/auth"
+	"github.com/starling-mail/starling/internal/auth"
+	"github.com/starling-mail/starling/internal/proxy/upstream"
 	"github.com/starling-mail/starling/mailbox"
-	"github.com/starling-mail/starling/mailstore/upstream"
 )
 
 // A loginRecorder is an IMAP server that records logins. It refuses the password "wrong".

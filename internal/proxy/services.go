@@ -7,13 +7,13 @@ import (
 	"net/netip"
 	"slices"
 
-	"github.com/starling-mail/starling/auth"
-	"github.com/starling-mail/starling/auth/source"
-	"github.com/starling-mail/starling/config"
+	"github.com/starling-mail/starling/internal/auth"
+	"github.com/starling-mail/starling/internal/auth/source"
+	"github.com/starling-mail/starling/internal/config"
+	"github.com/starling-mail/starling/internal/proxy/imapclient"
 	"github.com/starling-mail/starling/internal/proxy/passthrough"
+	"github.com/starling-mail/starling/internal/proxy/upstream"
 	"github.com/starling-mail/starling/mailbox"
-	"github.com/starling-mail/starling/mailstore/upstream"
-	"github.com/starling-mail/starling/mailstore/upstream/conn"
 )
 
 // Protocol returns the name of a passthrough service in package auth.
@@ -69,7 +69,7 @@ func (p *Proxy) connectLocal(
 	if err != nil {
 		return nil, unavailable(err)
 	}
-	credentials := conn.SASLPlain(c.Identity, c.User, c.Password)
+	credentials := imapclient.SASLPlain(c.Identity, c.User, c.Password)
 	if c.Mechanism != "" {
 		credentials = token(c.User, c)
 	}
@@ -201,7 +201,7 @@ func (p *Proxy) target(u *config.Upstream, protocol string, s Server) (*passthro
 		Address:   s.Address,
 		Dial:      p.dial(s.Address, timeouts(u)),
 		TLS:       tlsConfig,
-		Implicit:  s.Security == conn.TLS,
+		Implicit:  s.Security == imapclient.TLS,
 		SendProxy: slices.Contains(u.SendProxy, configNames[protocol]),
 	}, nil
 }

@@ -8,9 +8,9 @@ import (
 	"slices"
 	"testing"
 
-	"github.com/starling-mail/starling/auth"
-	"github.com/starling-mail/starling/auth/source"
-	"github.com/starling-mail/starling/config"
+	"github.com/starling-mail/starling/internal/auth"
+	"github.com/starling-mail/starling/internal/auth/source"
+	"github.com/starling-mail/starling/internal/config"
 	"github.com/starling-mail/starling/internal/proxy/director"
 	"github.com/starling-mail/starling/internal/proxy/passthrough"
 )

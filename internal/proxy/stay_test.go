@@ -9,7 +9,7 @@ import (
 	"testing"
 	"time"
 
-	"github.com/starling-mail/starling/auth/source"
+	"github.com/starling-mail/starling/internal/auth/source"
 	"github.com/starling-mail/starling/internal/proxy/director"
 	"github.com/starling-mail/starling/mailbox"
 )

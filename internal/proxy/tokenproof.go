@@ -8,12 +8,12 @@ import (
 	"strings"
 	"time"
 
-	"github.com/starling-mail/starling/auth"
-	"github.com/starling-mail/starling/auth/source"
-	"github.com/starling-mail/starling/config"
-	"github.com/starling-mail/starling/internal/oauth/grant"
+	"github.com/starling-mail/starling/internal/auth"
+	"github.com/starling-mail/starling/internal/auth/source"
+	"github.com/starling-mail/starling/internal/config"
+	"github.com/starling-mail/starling/internal/proxy/imapclient"
+	"github.com/starling-mail/starling/internal/proxy/oauth/grant"
 	"github.com/starling-mail/starling/internal/proxy/passthrough"
-	"github.com/starling-mail/starling/mailstore/upstream/conn"
 )
 
 // proofTimeout limits a login by POP3 or SMTP that tests a token.
@@ -94,7 +94,7 @@ func tokenLoginName(u *config.Upstream, protocol, mailbox, owner, token string) 
 }
 
 // tryToken implements grant.Options.TryToken.
-func (p *Proxy) tryToken(ctx context.Context, u *config.Upstream, user, delegate string, token conn.Token) error {
+func (p *Proxy) tryToken(ctx context.Context, u *config.Upstream, user, delegate string, token imapclient.Token) error {
 	proof := p.ProveToken(ctx, u, user, delegate, token.Value)
 	if proof.Works {
 		return nil
@@ -115,7 +115,7 @@ func (p *Proxy) tryTokenLogin(ctx context.Context, u *config.Upstream, protocol,
 	if err != nil {
 		return &TokenFailure{Protocol: protocol, Address: u.Service(configNames[protocol]), Err: err}
 	}
-	t.Mechanism, t.Initial, _ = conn.XOAuth2(name, token).SASL()
+	t.Mechanism, t.Initial, _ = imapclient.XOAuth2(name, token).SASL()
 	ctx, cancel := context.WithTimeout(ctx, proofTimeout)
 	defer cancel()
 	err = passthrough.TryLogin(ctx, passthrough.Service(configNames[protocol]), t, cmp.Or(p.o.Config().Server.Hostname, "localhost"))
@@ -149,25 +149,25 @@ func (p *Proxy) firstTarget(u *config.Upstream, protocol string) (*passthrough.T
 }
 
 // TryIMAPToken returns nil if a token opens the INBOX of the user with this name at the server.
-func TryIMAPToken(ctx context.Context, dialer *conn.Dialer, name, token string) *TokenFailure {
+func TryIMAPToken(ctx context.Context, dialer *imapclient.Dialer, name, token string) *TokenFailure {
 	err := openInbox(ctx, dialer, name, token)
 	if err == nil {
 		return nil
 	}
-	failure := &TokenFailure{Protocol: auth.ProtocolIMAP, Address: dialer.Addr, Err: err, Temporary: !conn.LoginRefused(err)}
-	if refusal, ok := errors.AsType[*conn.StatusError](err); ok {
+	failure := &TokenFailure{Protocol: auth.ProtocolIMAP, Address: dialer.Addr, Err: err, Temporary: !imapclient.LoginRefused(err)}
+	if refusal, ok := errors.AsType[*imapclient.StatusError](err); ok {
 		failure.Answer = cmp.Or(strings.TrimSpace(refusal.Alert+" "+refusal.Text), string(refusal.Type))
 	}
 	return failure
 }
 
-func openInbox(ctx context.Context, dialer *conn.Dialer, name, token string) error {
+func openInbox(ctx context.Context, dialer *imapclient.Dialer, name, token string) error {
 	server, err := dialer.Dial(ctx)
 	if err != nil {
 		return err
 	}
 	defer server.Close()
-	err = server.Login(ctx, conn.Renewing(name, nil).WithToken(conn.Token{Value: token}))
+	err = server.Login(ctx, imapclient.Renewing(name, nil).WithToken(imapclient.Token{Value: token}))
 	if err != nil {
 		return err
 	}

@@ -4,7 +4,7 @@ import (
 	"context"
 	"slices"
 
-	"github.com/starling-mail/starling/internal/diagnosis/tracing"
+	"github.com/starling-mail/starling/internal/telemetry/tracing"
 )
 
 // AddAccount completes the trace of a user of a backend with the names that the user's account has

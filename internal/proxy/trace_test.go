@@ -4,7 +4,7 @@ import (
 	"slices"
 	"testing"
 
-	"github.com/starling-mail/starling/internal/diagnosis/tracing"
+	"github.com/starling-mail/starling/internal/telemetry/tracing"
 )
 
 func TestAddAccount(t *testing.T) {

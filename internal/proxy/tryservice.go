@@ -9,8 +9,8 @@ import (
 	"net/textproto"
 	"strings"
 
+	"github.com/starling-mail/starling/internal/proxy/imapclient"
 	"github.com/starling-mail/starling/internal/proxy/passthrough"
-	"github.com/starling-mail/starling/mailstore/upstream/conn"
 )
 
 // This file tries the services of a user's server for "imapd check-upstream". Its functions need no
@@ -49,7 +49,7 @@ func (p *Proxy) TryService(ctx context.Context, l Login, service passthrough.Ser
 	_, err = p.connectRoute(ctx, r, l, func(ctx context.Context, t *passthrough.Target) (err error) {
 		if l.TokenOwner != "" {
 			name := tokenLoginName(r.Upstream, l.Protocol, r.LoginName, stripDomain(r.Upstream, l.TokenOwner), l.Token)
-			t.Mechanism, t.Initial, _ = conn.XOAuth2(name, l.Token).SASL()
+			t.Mechanism, t.Initial, _ = imapclient.XOAuth2(name, l.Token).SASL()
 		}
 		trial.LearnsAddress, err = passthrough.Check(ctx, service, t, hostname, r.Upstream.LoginTimeout)
 		return err

@@ -10,13 +10,13 @@ import (
 
 	"github.com/emersion/go-imap/v2"
 
-	"github.com/starling-mail/starling/auth"
-	"github.com/starling-mail/starling/config"
-	"github.com/starling-mail/starling/internal/passwordprobe"
+	"github.com/starling-mail/starling/internal/auth"
+	"github.com/starling-mail/starling/internal/auth/passwordprobe"
+	"github.com/starling-mail/starling/internal/config"
+	"github.com/starling-mail/starling/internal/proxy/imapclient"
 	"github.com/starling-mail/starling/internal/proxy/loginroute"
 	"github.com/starling-mail/starling/internal/proxy/passthrough"
 	"github.com/starling-mail/starling/internal/proxy/refusal"
-	"github.com/starling-mail/starling/mailstore/upstream/conn"
 )
 
 // A WrongLogin is a login with a made-up password or token.
@@ -43,7 +43,7 @@ func (w WrongLogin) Probe(u *config.Upstream, try func(WrongLogin) error) error 
 }
 
 // Try makes one attempt at an IMAP server of u, and returns nil if the server accepts it.
-func (w WrongLogin) Try(ctx context.Context, u *config.Upstream, dialer *conn.Dialer) error {
+func (w WrongLogin) Try(ctx context.Context, u *config.Upstream, dialer *imapclient.Dialer) error {
 	ctx, cancel := context.WithTimeout(ctx, passwordProbeTimeout)
 	defer cancel()
 	client := passwordprobe.Client()
@@ -52,7 +52,7 @@ func (w WrongLogin) Try(ctx context.Context, u *config.Upstream, dialer *conn.Di
 		return err
 	}
 	defer c.Close()
-	id := &conn.ID{Fields: [][2]string{{"name", "Starling"}}}
+	id := &imapclient.ID{Fields: [][2]string{{"name", "Starling"}}}
 	if u.ForwardAddress || c.IsDovecot() {
 		id.Fields = [][2]string{{"x-originating-ip", client.String()}}
 	}
@@ -74,16 +74,16 @@ func (w WrongLogin) Try(ctx context.Context, u *config.Upstream, dialer *conn.Di
 	return c.Prepare(ctx) // Exchange may accept a wrong password, and then refuse each command
 }
 
-// credentials does not use conn.Password, which may try two commands and so cause two refusals.
-func (w WrongLogin) credentials(caps imap.CapSet) conn.Auth {
+// credentials does not use imapclient.Password, which may try two commands and so cause two refusals.
+func (w WrongLogin) credentials(caps imap.CapSet) imapclient.Auth {
 	secret := rand.Text()
 	switch {
 	case w.Mechanism != "":
 		return loginroute.Token(w.User, w.Mechanism, secret)
 	case w.Identity != "" || caps.Has("AUTH=PLAIN"):
-		return conn.SASLPlain(w.Identity, w.User, secret)
+		return imapclient.SASLPlain(w.Identity, w.User, secret)
 	}
-	return conn.PasswordLogin(w.User, secret)
+	return imapclient.PasswordLogin(w.User, secret)
 }
 
 // A sessionError means that Dovecot has accepted the password, but started no session, as for a name
@@ -112,7 +112,7 @@ func ProbeResult(err error) passwordprobe.Result {
 	switch {
 	case err == nil:
 		return passwordprobe.Accepted
-	case conn.LoginRefused(err):
+	case imapclient.LoginRefused(err):
 		return passwordprobe.Refused
 	case !errors.Is(err, auth.ErrCredentials):
 		return passwordprobe.Inconclusive

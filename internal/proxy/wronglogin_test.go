@@ -9,10 +9,10 @@ import (
 	"sync"
 	"testing"
 
-	"github.com/starling-mail/starling/auth"
-	"github.com/starling-mail/starling/config"
-	"github.com/starling-mail/starling/internal/passwordprobe"
-	"github.com/starling-mail/starling/mailstore/upstream/conn"
+	"github.com/starling-mail/starling/internal/auth"
+	"github.com/starling-mail/starling/internal/auth/passwordprobe"
+	"github.com/starling-mail/starling/internal/config"
+	"github.com/starling-mail/starling/internal/proxy/imapclient"
 )
 
 // TestWrongLoginNeedsAccess: Exchange answers a wrong password with OK, but checks it all the same.
@@ -21,7 +21,7 @@ func TestWrongLoginNeedsAccess(t *testing.T) {
 		"OK done": true,
 		"BAD User is authenticated but not connected.": false,
 	} {
-		dialer := &conn.Dialer{Addr: serverAfterLogin(t, answer), Security: conn.Plain, Limits: conn.DefaultLimits()}
+		dialer := &imapclient.Dialer{Addr: serverAfterLogin(t, answer), Security: imapclient.Plain, Limits: imapclient.DefaultLimits()}
 		err := WrongLogin{User: "ada"}.Try(t.Context(), &config.Upstream{}, dialer)
 		if (err == nil) != accepted {
 			t.Errorf("%s: got %v, want accepted = %t", answer, err, accepted)
@@ -136,7 +136,7 @@ func TestAnswersToMadeUpUser(t *testing.T) {
 		p := start(t, "address = '"+address+"'\ntls = 'none'", nil)
 		r := new(Route)
 		r.Upstream = &p.o.Config().Upstreams[0]
-		r.Server = Server{Address: address, Security: conn.Plain}
+		r.Server = Server{Address: address, Security: imapclient.Plain}
 		err := WrongLogin{User: "ada"}.Probe(r.Upstream, func(w WrongLogin) error {
 			if w.User == "ada" {
 				return nil

@@ -12,8 +12,8 @@ import (
 	"strings"
 
 	"github.com/starling-mail/starling/cluster"
-	"github.com/starling-mail/starling/config"
-	"github.com/starling-mail/starling/internal/base/hostport"
+	"github.com/starling-mail/starling/internal/config"
+	"github.com/starling-mail/starling/internal/network/hostport"
 )
 
 // maxKeysFile is far more than the few lines of a file with cluster keys.

@@ -3,8 +3,8 @@ package setup
 import (
 	"strings"
 
-	"github.com/starling-mail/starling/config"
-	"github.com/starling-mail/starling/internal/base/hostport"
+	"github.com/starling-mail/starling/internal/config"
+	"github.com/starling-mail/starling/internal/network/hostport"
 )
 
 // hostedDomains are the domains of the IMAP servers of large providers.

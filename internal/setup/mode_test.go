@@ -5,8 +5,8 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/starling-mail/starling/config"
 	"github.com/starling-mail/starling/internal/base/display"
+	"github.com/starling-mail/starling/internal/config"
 )
 
 func TestModeAdvice(t *testing.T) {

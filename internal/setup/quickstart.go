@@ -12,8 +12,8 @@ import (
 	"regexp"
 	"strconv"
 
-	"github.com/starling-mail/starling/config"
 	"github.com/starling-mail/starling/internal/certificates"
+	"github.com/starling-mail/starling/internal/config"
 )
 
 // quickstartConfig is the first configuration of a quick start.

@@ -8,9 +8,9 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/starling-mail/starling/config"
 	"github.com/starling-mail/starling/internal/base/display"
 	"github.com/starling-mail/starling/internal/certificates"
+	"github.com/starling-mail/starling/internal/config"
 )
 
 func TestQuickstartUpstream(t *testing.T) {

@@ -8,11 +8,11 @@ import (
 	"fmt"
 	"strings"
 
-	"github.com/starling-mail/starling/config"
 	"github.com/starling-mail/starling/internal/base/display"
-	"github.com/starling-mail/starling/internal/base/hostport"
-	"github.com/starling-mail/starling/internal/oauth/oauthprovider"
-	"github.com/starling-mail/starling/internal/oauth/signin"
+	"github.com/starling-mail/starling/internal/config"
+	"github.com/starling-mail/starling/internal/network/hostport"
+	"github.com/starling-mail/starling/internal/proxy/oauth/oauthprovider"
+	"github.com/starling-mail/starling/internal/setup/signin"
 )
 
 // quickstartOAuthConfig is the first configuration of a quick start with --oauth.

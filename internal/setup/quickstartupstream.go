@@ -13,12 +13,12 @@ import (
 
 	"github.com/emersion/go-imap/v2"
 
-	"github.com/starling-mail/starling/config"
 	"github.com/starling-mail/starling/internal/base/atomicfile"
 	"github.com/starling-mail/starling/internal/base/display"
 	"github.com/starling-mail/starling/internal/base/usage"
-	"github.com/starling-mail/starling/internal/diagnosis/upstreamcheck"
+	"github.com/starling-mail/starling/internal/config"
 	"github.com/starling-mail/starling/internal/proxy"
+	"github.com/starling-mail/starling/internal/setup/upstreamcheck"
 )
 
 // A QuickstartUpstream is the IMAP server behind a quick start. Empty fields have defaults.

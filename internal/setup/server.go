@@ -10,10 +10,9 @@ import (
 	"os/user"
 	"time"
 
-	"github.com/starling-mail/starling/admin"
-	"github.com/starling-mail/starling/config"
+	"github.com/starling-mail/starling/internal/admin"
 	"github.com/starling-mail/starling/internal/base/display"
-	"github.com/starling-mail/starling/internal/control"
+	"github.com/starling-mail/starling/internal/config"
 )
 
 // setupConfig is the template of the configuration for a new server.
@@ -98,12 +97,12 @@ func (s *setup) matchesConfig(file string) bool {
 
 // addFirstAdmin adds an administrator if there are no users yet.
 func (s *setup) addFirstAdmin() error {
-	users, err := control.Do(s.env.Control, admin.ListUsers{})
+	users, err := admin.DoThrough(s.env.Control, admin.ListUsers{})
 	if err != nil || len(users) > 0 {
 		return err
 	}
 	u := admin.NewUser{Name: "postmaster@" + s.Domain, Password: rand.Text(), Admin: true}
-	if _, err := control.Do(s.env.Control, u); err != nil {
+	if _, err := admin.DoThrough(s.env.Control, u); err != nil {
 		return fmt.Errorf("add user %s: %w", u.Name, err)
 	}
 	return s.reportf("The first administrator is %s with the password %s", u.Name, u.Password)

@@ -12,8 +12,8 @@ import (
 	"regexp"
 	"strings"
 
-	"github.com/starling-mail/starling/config"
-	"github.com/starling-mail/starling/internal/control"
+	"github.com/starling-mail/starling/internal/admin"
+	"github.com/starling-mail/starling/internal/config"
 )
 
 const (
@@ -66,7 +66,7 @@ type Environment struct {
 	Open func(path string) (io.ReadCloser, error)
 	// LoadConfig and Control are used once Options.ConfigFile is written.
 	LoadConfig func() (*config.Config, error)
-	Control    control.Control
+	Control    admin.Opener
 	// InstalledConfig is the configuration in Starling's packages. It is replaced without a copy.
 	InstalledConfig []byte
 }

@@ -15,10 +15,9 @@ import (
 	"strconv"
 	"strings"
 
-	"github.com/starling-mail/starling/admin"
-	"github.com/starling-mail/starling/config"
+	"github.com/starling-mail/starling/internal/admin"
 	"github.com/starling-mail/starling/internal/base/display"
-	"github.com/starling-mail/starling/internal/control"
+	"github.com/starling-mail/starling/internal/config"
 )
 
 // setupDovecot and setupDovecot24 are the templates of the configuration with which Dovecot filters
@@ -91,7 +90,7 @@ func (s *setup) addFilters() error {
 	if bytes.HasPrefix(old, []byte(DovecotMark)) && !s.Replace {
 		return s.reportf("%s stays as it is", s.Dovecot)
 	}
-	users, err := control.Do(s.env.Control, admin.ListUsers{})
+	users, err := admin.DoThrough(s.env.Control, admin.ListUsers{})
 	if err != nil {
 		return err
 	}
@@ -107,9 +106,9 @@ func (s *setup) addFilters() error {
 		}
 	}
 	if known {
-		err = control.Change(s.env.Control, admin.SetPassword{User: s.Filter, Password: s.Password})
+		err = admin.ChangeThrough(s.env.Control, admin.SetPassword{User: s.Filter, Password: s.Password})
 	} else {
-		_, err = control.Do(s.env.Control, admin.NewUser{Name: s.Filter, Password: s.Password, Admin: true})
+		_, err = admin.DoThrough(s.env.Control, admin.NewUser{Name: s.Filter, Password: s.Password, Admin: true})
 	}
 	if err != nil {
 		return fmt.Errorf("user %s: %w", s.Filter, err)

@@ -9,7 +9,7 @@ import (
 	"fmt"
 	"strings"
 
-	"github.com/starling-mail/starling/config"
+	"github.com/starling-mail/starling/internal/config"
 )
 
 // pinnedFile is the name of the file, in the data directory, with the backend's CA or certificate.

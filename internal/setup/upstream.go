@@ -15,15 +15,15 @@ import (
 
 	"github.com/emersion/go-imap/v2"
 
-	"github.com/starling-mail/starling/config"
-	"github.com/starling-mail/starling/internal/base/cafile"
+	"github.com/starling-mail/starling/internal/auth/passwordprobe"
 	"github.com/starling-mail/starling/internal/base/display"
-	"github.com/starling-mail/starling/internal/base/hostport"
 	"github.com/starling-mail/starling/internal/base/textfile"
-	"github.com/starling-mail/starling/internal/diagnosis/upstreamcheck"
-	"github.com/starling-mail/starling/internal/passwordprobe"
+	"github.com/starling-mail/starling/internal/config"
+	"github.com/starling-mail/starling/internal/network/cafile"
+	"github.com/starling-mail/starling/internal/network/hostport"
 	"github.com/starling-mail/starling/internal/proxy"
-	"github.com/starling-mail/starling/mailstore/upstream/conn"
+	"github.com/starling-mail/starling/internal/proxy/imapclient"
+	"github.com/starling-mail/starling/internal/setup/upstreamcheck"
 )
 
 // planUpstream checks the flags for the backend.
@@ -124,7 +124,7 @@ func (p *proxySetup) checkServer(ctx context.Context) error {
 	}
 	defer c.Close()
 	if c.TLS() == nil && c.Caps().Has(imap.CapLoginDisabled) {
-		return fmt.Errorf("%s\nNothing was changed", p.explain(conn.ErrLoginDisabled))
+		return fmt.Errorf("%s\nNothing was changed", p.explain(imapclient.ErrLoginDisabled))
 	}
 	p.IsDovecot = c.IsDovecot()
 	p.Source = hostport.Host(c.Local().String())
@@ -150,7 +150,7 @@ func (p *proxySetup) tryWrongPassword(ctx context.Context) {
 	}
 }
 
-func (p *proxySetup) dial(ctx context.Context) (*conn.Conn, error) {
+func (p *proxySetup) dial(ctx context.Context) (*imapclient.Conn, error) {
 	d, err := p.dialer()
 	if err != nil {
 		return nil, err
@@ -158,7 +158,7 @@ func (p *proxySetup) dial(ctx context.Context) (*conn.Conn, error) {
 	return d.Dial(ctx)
 }
 
-func (p *proxySetup) dialer() (*conn.Dialer, error) {
+func (p *proxySetup) dialer() (*imapclient.Dialer, error) {
 	c, err := p.parse()
 	if err != nil {
 		return nil, err

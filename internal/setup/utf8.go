@@ -4,8 +4,8 @@ import (
 	"os"
 	"strings"
 
-	"github.com/starling-mail/starling/config"
 	"github.com/starling-mail/starling/internal/base/atomicfile"
+	"github.com/starling-mail/starling/internal/config"
 )
 
 // Thunderbird identifies a folder by the spelling that the server sends, which UTF8=ACCEPT changes. So a new

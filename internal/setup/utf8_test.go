@@ -11,7 +11,7 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/starling-mail/starling/config"
+	"github.com/starling-mail/starling/internal/config"
 )
 
 // greetingBackend returns the address of a server that names a product, and refuses all commands.

@@ -16,7 +16,7 @@ import (
 
 	"github.com/hashicorp/memberlist"
 
-	"github.com/starling-mail/starling/internal/peers/datagrams"
+	"github.com/starling-mail/starling/internal/telemetry/datagrams"
 )
 
 // A Network is this node's membership. Any goroutine may use it.

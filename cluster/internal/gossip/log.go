@@ -10,7 +10,7 @@ import (
 
 	"github.com/rs/zerolog"
 
-	"github.com/starling-mail/starling/seldom"
+	"github.com/starling-mail/starling/internal/telemetry/loglimit"
 )
 
 // refusals describes the packets and connections from outside the cluster, mostly without its key.
@@ -31,7 +31,7 @@ type logWriter struct {
 	log     zerolog.Logger
 	refused *refusals
 	udp     *udpFailures
-	lines   seldom.Lines
+	lines   loglimit.Lines
 }
 
 // refusalMessages are the first words of memberlist's messages about packets and connections that

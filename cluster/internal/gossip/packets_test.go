@@ -7,7 +7,7 @@ import (
 
 	"github.com/hashicorp/memberlist"
 
-	"github.com/starling-mail/starling/internal/peers/datagrams"
+	"github.com/starling-mail/starling/internal/telemetry/datagrams"
 )
 
 // TestDatagramsAreCounted: both ends count a datagram under the other's gossip address.

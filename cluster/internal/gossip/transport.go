@@ -10,7 +10,7 @@ import (
 	"github.com/hashicorp/memberlist"
 
 	"github.com/starling-mail/starling/cluster/internal/connlimit"
-	"github.com/starling-mail/starling/internal/peers/datagrams"
+	"github.com/starling-mail/starling/internal/telemetry/datagrams"
 )
 
 // A transport is memberlist's NetTransport, except that its connections end with ctx.

@@ -15,8 +15,8 @@ import (
 
 	"github.com/emersion/go-imap/v2"
 
-	"github.com/starling-mail/starling/config"
 	"github.com/starling-mail/starling/e2e"
+	"github.com/starling-mail/starling/internal/config"
 	"github.com/starling-mail/starling/internal/testsupport/testwait"
 )
 

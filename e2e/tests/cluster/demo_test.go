@@ -21,8 +21,8 @@ import (
 	"github.com/emersion/go-imap/v2/imapclient"
 
 	"github.com/starling-mail/starling/e2e"
+	"github.com/starling-mail/starling/e2e/pgtest"
 	"github.com/starling-mail/starling/e2e/testhost"
-	"github.com/starling-mail/starling/mailstore/postgres/pgtest"
 )
 
 // A demonstration is a running demo with its output.

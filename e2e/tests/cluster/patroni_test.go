@@ -18,8 +18,8 @@ import (
 	"github.com/starling-mail/starling/e2e"
 	"github.com/starling-mail/starling/e2e/node"
 	"github.com/starling-mail/starling/e2e/patroni"
+	"github.com/starling-mail/starling/e2e/pgtest"
 	"github.com/starling-mail/starling/internal/testsupport/testwait"
-	"github.com/starling-mail/starling/mailstore/postgres/pgtest"
 )
 
 // TestPatroni replaces the primary of a real Patroni cluster while clients append mail. It logs the

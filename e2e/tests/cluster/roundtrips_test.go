@@ -12,7 +12,7 @@ import (
 
 	"github.com/starling-mail/starling/e2e"
 	"github.com/starling-mail/starling/e2e/node"
-	"github.com/starling-mail/starling/mailstore/postgres/pgtest"
+	"github.com/starling-mail/starling/e2e/pgtest"
 )
 
 // countedCommands are the commands whose round trips TestRoundTrips counts, besides LOGIN and

@@ -18,12 +18,12 @@ import (
 	"github.com/emersion/go-sasl"
 	"github.com/rs/zerolog"
 
-	"github.com/starling-mail/starling/auth"
 	"github.com/starling-mail/starling/e2e"
 	"github.com/starling-mail/starling/e2e/node"
 	"github.com/starling-mail/starling/e2e/testhost"
+	"github.com/starling-mail/starling/internal/auth"
+	"github.com/starling-mail/starling/internal/auth/saslsocket"
 	"github.com/starling-mail/starling/mailbox"
-	"github.com/starling-mail/starling/saslsocket"
 )
 
 // TestPostfix sets up Debian's Postfix with the commands and files in docs/guides/postfix.md, which it

@@ -10,10 +10,10 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/starling-mail/starling/admin"
 	"github.com/starling-mail/starling/e2e"
 	"github.com/starling-mail/starling/e2e/dovecot"
 	"github.com/starling-mail/starling/e2e/node"
+	"github.com/starling-mail/starling/internal/admin"
 	"github.com/starling-mail/starling/internal/testsupport/testwait"
 )
 

@@ -17,8 +17,8 @@ import (
 
 	"go.yaml.in/yaml/v3"
 
-	"github.com/starling-mail/starling/config"
 	"github.com/starling-mail/starling/e2e"
+	"github.com/starling-mail/starling/internal/config"
 )
 
 const (

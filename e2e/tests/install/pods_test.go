@@ -19,12 +19,12 @@ import (
 	"testing"
 	"time"
 
-	"github.com/starling-mail/starling/blob/s3/s3test"
 	keys "github.com/starling-mail/starling/cluster"
 	"github.com/starling-mail/starling/e2e"
 	"github.com/starling-mail/starling/e2e/netns"
 	"github.com/starling-mail/starling/e2e/netproxy"
 	"github.com/starling-mail/starling/e2e/node"
+	"github.com/starling-mail/starling/e2e/s3test"
 	"github.com/starling-mail/starling/e2e/testhost"
 	wait "github.com/starling-mail/starling/internal/base/pause"
 )

@@ -14,10 +14,10 @@ import (
 
 	"github.com/starling-mail/starling/e2e"
 	"github.com/starling-mail/starling/e2e/dovecot"
+	"github.com/starling-mail/starling/e2e/pgtest"
 	"github.com/starling-mail/starling/e2e/testhost"
 	"github.com/starling-mail/starling/internal/testsupport/docstest"
 	"github.com/starling-mail/starling/internal/testsupport/testwait"
-	"github.com/starling-mail/starling/mailstore/postgres/pgtest"
 )
 
 // checkHeading is the last section with commands on the getting-started pages.

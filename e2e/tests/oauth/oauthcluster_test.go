@@ -12,11 +12,11 @@ import (
 	"testing"
 	"time"
 
-	"github.com/starling-mail/starling/admin"
 	"github.com/starling-mail/starling/e2e"
 	"github.com/starling-mail/starling/e2e/dovecot"
 	"github.com/starling-mail/starling/e2e/node"
 	"github.com/starling-mail/starling/e2e/oidc"
+	"github.com/starling-mail/starling/internal/admin"
 )
 
 // grantSettings are the settings of nodes in front of a Dovecot that accepts only tokens.

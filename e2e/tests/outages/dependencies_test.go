@@ -9,12 +9,12 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/starling-mail/starling/blob/s3/s3test"
 	"github.com/starling-mail/starling/e2e"
 	"github.com/starling-mail/starling/e2e/dovecot"
 	"github.com/starling-mail/starling/e2e/node"
+	"github.com/starling-mail/starling/e2e/pgtest"
+	"github.com/starling-mail/starling/e2e/s3test"
 	"github.com/starling-mail/starling/e2e/slapd"
-	"github.com/starling-mail/starling/mailstore/postgres/pgtest"
 )
 
 // timeout is the node's time limit for a dependency.

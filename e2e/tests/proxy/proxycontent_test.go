@@ -13,7 +13,7 @@ import (
 
 	"github.com/starling-mail/starling/e2e"
 	"github.com/starling-mail/starling/e2e/dovecot"
-	"github.com/starling-mail/starling/message/messagetest"
+	"github.com/starling-mail/starling/internal/format/message/messagetest"
 )
 
 // TestProxyContent compares 1,000 typical and unusual mails as seen through a node and directly:

@@ -17,8 +17,8 @@ import (
 
 	"github.com/starling-mail/starling/e2e"
 	"github.com/starling-mail/starling/e2e/node"
+	"github.com/starling-mail/starling/e2e/pgtest"
 	"github.com/starling-mail/starling/e2e/testhost"
-	"github.com/starling-mail/starling/mailstore/postgres/pgtest"
 )
 
 // TestClusterUpgrade upgrades a cluster under load. The later version changes the schema of the

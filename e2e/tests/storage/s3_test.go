@@ -11,9 +11,9 @@ import (
 	"github.com/emersion/go-imap/v2"
 	"github.com/emersion/go-imap/v2/imapclient"
 
-	"github.com/starling-mail/starling/blob/s3/s3test"
 	"github.com/starling-mail/starling/e2e"
 	"github.com/starling-mail/starling/e2e/node"
+	"github.com/starling-mail/starling/e2e/s3test"
 )
 
 // TestS3 stores large messages in an object store. Another node must read the same bytes, in whole

@@ -33,7 +33,7 @@ type CredentialFinder interface {
 	ForMailbox(ctx context.Context, box mailbox.ID) (_ context.Context, ok bool)
 }
 
-// A ChangeReader is a remote.Store that tells the changes of a mailbox.
+// A ChangeReader is a imapimport.Store that tells the changes of a mailbox.
 type ChangeReader interface {
 	// ChangesSince returns the changes after a mod-sequence, or nil if they are not known.
 	ChangesSince(ctx context.Context, box mailbox.ID, since mailbox.ModSeq) (*mailbox.Change, error)
@@ -44,7 +44,7 @@ type RoutedStore interface {
 	ForMailbox(ctx context.Context, account mailbox.AccountID, box mailbox.ID) (_ context.Context, ok bool)
 }
 
-// A MailboxRemover is a remote.Store that can remove mailboxes and subscriptions.
+// A MailboxRemover is a imapimport.Store that can remove mailboxes and subscriptions.
 type MailboxRemover interface {
 	Delete(ctx context.Context, name string) error
 	Unsubscribe(ctx context.Context, name string) error

@@ -9,13 +9,13 @@ import (
 	"sync"
 	"time"
 
-	"github.com/starling-mail/starling/auth"
-	"github.com/starling-mail/starling/config"
-	"github.com/starling-mail/starling/internal/diagnosis/status"
+	"github.com/starling-mail/starling/internal/auth"
+	"github.com/starling-mail/starling/internal/config"
+	"github.com/starling-mail/starling/internal/frontend/gate"
 	"github.com/starling-mail/starling/internal/proxy"
 	"github.com/starling-mail/starling/internal/proxy/director"
-	"github.com/starling-mail/starling/internal/proxy/gate"
 	"github.com/starling-mail/starling/internal/proxy/placement"
+	"github.com/starling-mail/starling/internal/status"
 )
 
 // AuditOptions are the parts of a node that an Audit uses.
@@ -49,7 +49,7 @@ type disagreement struct {
 // A placePair is the part of a disagreement that many users may share.
 type placePair struct {
 	served, other string
-	byFile        bool // other comes from a plan.SwitchFile, and not from the configuration
+	byFile        bool // other comes from a migrationplan.SwitchFile, and not from the configuration
 }
 
 const (

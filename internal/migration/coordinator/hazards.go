@@ -6,10 +6,10 @@ import (
 	"strings"
 	"time"
 
-	"github.com/starling-mail/starling/config"
 	"github.com/starling-mail/starling/internal/base/display"
-	"github.com/starling-mail/starling/internal/diagnosis/status"
+	"github.com/starling-mail/starling/internal/config"
 	"github.com/starling-mail/starling/internal/proxy/placement"
+	"github.com/starling-mail/starling/internal/status"
 )
 
 // longestSwitch is the time after which a switch counts as stuck. Its coordinator gives up earlier.

@@ -13,18 +13,18 @@ import (
 	"testing/synctest"
 	"time"
 
-	"github.com/starling-mail/starling/auth"
-	"github.com/starling-mail/starling/config"
-	"github.com/starling-mail/starling/internal/base/ending"
-	"github.com/starling-mail/starling/internal/migration/plan"
-	"github.com/starling-mail/starling/internal/peers/nodemsg"
+	"github.com/starling-mail/starling/internal/admin/migrationplan"
+	"github.com/starling-mail/starling/internal/auth"
+	"github.com/starling-mail/starling/internal/config"
+	"github.com/starling-mail/starling/internal/format/nodemsg"
+	"github.com/starling-mail/starling/internal/frontend/ending"
+	"github.com/starling-mail/starling/internal/frontend/gate"
 	"github.com/starling-mail/starling/internal/proxy"
 	"github.com/starling-mail/starling/internal/proxy/director"
-	"github.com/starling-mail/starling/internal/proxy/gate"
 	"github.com/starling-mail/starling/internal/proxy/placement"
+	"github.com/starling-mail/starling/internal/proxy/upstream"
 	"github.com/starling-mail/starling/internal/testsupport/testwait"
 	"github.com/starling-mail/starling/mailbox"
-	"github.com/starling-mail/starling/mailstore/upstream"
 )
 
 const (
@@ -238,10 +238,10 @@ type command struct {
 
 func (n *labNode) begin() (*command, error) {
 	ctx, cancel := context.WithCancel(n.lab.t.Context())
-	plans := make(chan plan.Plan)
+	plans := make(chan migrationplan.Plan)
 	ended := make(chan error)
 	go func() {
-		ended <- n.Begin(ctx, plan.Request{User: migrant, To: newBackend}, func(p plan.Plan) { plans <- p })
+		ended <- n.Begin(ctx, migrationplan.Request{User: migrant, To: newBackend}, func(p migrationplan.Plan) { plans <- p })
 	}()
 	select {
 	case err := <-ended:
@@ -258,7 +258,7 @@ func (n *labNode) begin() (*command, error) {
 }
 
 func (c *command) step(action string) error {
-	step := plan.Step{User: migrant, ID: c.id, Action: action, Limit: pauseLimit}
+	step := migrationplan.Step{User: migrant, ID: c.id, Action: action, Limit: pauseLimit}
 	return c.node.Continue(c.node.lab.t.Context(), step)
 }
 

@@ -7,8 +7,8 @@ import (
 	"fmt"
 	"slices"
 
-	"github.com/starling-mail/starling/admin"
-	"github.com/starling-mail/starling/internal/migration/plan"
+	"github.com/starling-mail/starling/internal/admin"
+	"github.com/starling-mail/starling/internal/admin/migrationplan"
 	"github.com/starling-mail/starling/internal/proxy/placement"
 	"github.com/starling-mail/starling/mailbox"
 )
@@ -22,7 +22,7 @@ func (c *Coordinator) Move(ctx context.Context, user, target string) (admin.Deci
 	return c.o.Servers.MoveUnprotected(ctx, user, target)
 }
 
-// Override implements plan.Coordinator.
+// Override implements migrationplan.Coordinator.
 func (c *Coordinator) Override(ctx context.Context, user, to string) (unanswered []string, err error) {
 	record := c.recordForMove(user, to)
 	var out admin.Decided
@@ -141,10 +141,10 @@ func (c *Coordinator) disconnect(ctx context.Context, record placement.Record) e
 	return c.o.Clients.Disconnect(ctx, record.User)
 }
 
-// Drop implements plan.Coordinator.
-func (c *Coordinator) Drop(ctx context.Context, users []string, confirmed bool) (out plan.Dropped, err error) {
-	if len(users) > plan.MaxDrop {
-		return out, refuseMove("%d users; allowed at once: %d", len(users), plan.MaxDrop)
+// Drop implements migrationplan.Coordinator.
+func (c *Coordinator) Drop(ctx context.Context, users []string, confirmed bool) (out migrationplan.Dropped, err error) {
+	if len(users) > migrationplan.MaxDrop {
+		return out, refuseMove("%d users; allowed at once: %d", len(users), migrationplan.MaxDrop)
 	}
 	out.Refused = map[string]string{}
 	out.GivenUp = map[string]string{}
@@ -188,7 +188,7 @@ func (c *Coordinator) Drop(ctx context.Context, users []string, confirmed bool) 
 }
 
 // giveUp ends the unfinished migration of a user who needs the record to stay where the mail is.
-func (c *Coordinator) giveUp(ctx context.Context, record placement.Record, out *plan.Dropped) error {
+func (c *Coordinator) giveUp(ctx context.Context, record placement.Record, out *migrationplan.Dropped) error {
 	if record.Place == "" { // 0.7.0 has begun the migration
 		present, err := c.o.Proxy.StorageOf(ctx, record.User)
 		if err != nil {
@@ -237,7 +237,7 @@ func (c *Coordinator) checkDrop(ctx context.Context, name string) (placement.Rec
 }
 
 // undoMove withdraws the move of a user.
-func (c *Coordinator) undoMove(ctx context.Context, name string, out *plan.Dropped) error {
+func (c *Coordinator) undoMove(ctx context.Context, name string, out *migrationplan.Dropped) error {
 	user, err := c.o.Names.Normalize(name)
 	if err != nil {
 		return err

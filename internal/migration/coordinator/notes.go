@@ -10,11 +10,11 @@ import (
 	"github.com/rs/zerolog"
 
 	"github.com/starling-mail/starling/internal/base/pause"
+	"github.com/starling-mail/starling/internal/mailstore"
 	"github.com/starling-mail/starling/internal/proxy"
 	"github.com/starling-mail/starling/internal/proxy/director"
 	"github.com/starling-mail/starling/internal/proxy/placement"
 	"github.com/starling-mail/starling/mailbox"
-	"github.com/starling-mail/starling/mailstore"
 )
 
 // NotesOptions are the parts of a node that Notes use.
@@ -85,7 +85,7 @@ func (n *Notes) change(ctx context.Context, user string, change func(*placement.
 	return placement.ChangeNote(ctx, n.entries, user, change)
 }
 
-// ReadNotes implements plan.Coordinator.
+// ReadNotes implements migrationplan.Coordinator.
 func (c *Coordinator) ReadNotes(ctx context.Context) error {
 	if c.o.Notes.entries == nil {
 		return nil

@@ -7,15 +7,15 @@ import (
 	"slices"
 	"strings"
 
-	"github.com/starling-mail/starling/auth"
-	"github.com/starling-mail/starling/auth/source"
-	"github.com/starling-mail/starling/config"
-	"github.com/starling-mail/starling/internal/migration/plan"
+	"github.com/starling-mail/starling/internal/admin/migrationplan"
+	"github.com/starling-mail/starling/internal/auth"
+	"github.com/starling-mail/starling/internal/auth/source"
+	"github.com/starling-mail/starling/internal/config"
+	"github.com/starling-mail/starling/internal/mailstore"
 	"github.com/starling-mail/starling/internal/proxy"
 	"github.com/starling-mail/starling/internal/proxy/director"
 	"github.com/starling-mail/starling/internal/proxy/placement"
 	"github.com/starling-mail/starling/mailbox"
-	"github.com/starling-mail/starling/mailstore"
 )
 
 // ownerOf returns the user whose mail a login with this name opens.
@@ -36,13 +36,13 @@ func (c *Coordinator) ownerOf(ctx context.Context, name string) (string, error) 
 }
 
 // plan finds both sides of a migration, and checks that all nodes can take part.
-func (c *Coordinator) plan(ctx context.Context, run *migrationRun, r plan.Request) (p plan.Plan, err error) {
+func (c *Coordinator) plan(ctx context.Context, run *migrationRun, r migrationplan.Request) (p migrationplan.Plan, err error) {
 	run.mu.Lock()
 	defer run.mu.Unlock()
 	if err := c.findSource(ctx, run); err != nil {
 		return p, err
 	}
-	p = plan.Plan{ID: run.id, User: run.user, HasRecord: hasRecord(run.record)}
+	p = migrationplan.Plan{ID: run.id, User: run.user, HasRecord: hasRecord(run.record)}
 	run.target, err = c.o.Proxy.StorageNamed(ctx, run.user, r.To)
 	if upstream, _, _ := strings.Cut(r.To, "/"); err != nil && c.isUpstream(upstream) {
 		run.target = &proxy.Storage{Side: placement.Side{Name: r.To}} // such as a lookup without the user
@@ -93,7 +93,7 @@ func (c *Coordinator) plan(ctx context.Context, run *migrationRun, r plan.Reques
 
 // refuse returns the result of plan for a user who cannot be migrated. Only the command can find out
 // whether the account exists at the source, so the reservation stays.
-func refuse(run *migrationRun, r plan.Request, p plan.Plan, reason error) (plan.Plan, error) {
+func refuse(run *migrationRun, r migrationplan.Request, p migrationplan.Plan, reason error) (migrationplan.Plan, error) {
 	if !r.ReportRefusal || run.source.Name == run.target.Name {
 		return p, reason
 	}
@@ -199,7 +199,7 @@ func (c *Coordinator) aliasesTakenOver(ctx context.Context, run *migrationRun) (
 	return list
 }
 
-// sharedInStore returns plan.Plan.Shared.
+// sharedInStore returns migrationplan.Plan.Shared.
 func (c *Coordinator) sharedInStore(ctx context.Context, user string) (list []string, err error) {
 	u, err := c.localUser(ctx, user)
 	if err != nil {
@@ -229,9 +229,9 @@ func (c *Coordinator) sharedInStore(ctx context.Context, user string) (list []st
 		switch {
 		case i < 0:
 		case given:
-			list = append(list, plan.Split(boxes[i].Name, g.ToName))
+			list = append(list, migrationplan.Split(boxes[i].Name, g.ToName))
 		default:
-			list = append(list, plan.Lost(boxes[i].Name+" of "+g.OwnerName))
+			list = append(list, migrationplan.Lost(boxes[i].Name+" of "+g.OwnerName))
 		}
 	}
 	return list, nil

@@ -5,15 +5,15 @@ import (
 	"context"
 	"slices"
 
-	"github.com/starling-mail/starling/internal/migration/plan"
+	"github.com/starling-mail/starling/internal/admin/migrationplan"
 	"github.com/starling-mail/starling/internal/proxy/placement"
 )
 
-// maxCountedUsers limits plan.RecordCount.Users.
+// maxCountedUsers limits migrationplan.RecordCount.Users.
 const maxCountedUsers = 10
 
-// Records implements plan.Coordinator.
-func (c *Coordinator) Records(ctx context.Context, users []string) ([]plan.Record, error) {
+// Records implements migrationplan.Coordinator.
+func (c *Coordinator) Records(ctx context.Context, users []string) ([]migrationplan.Record, error) {
 	if err := c.o.Gate.Known(ctx); err != nil {
 		return nil, err
 	}
@@ -30,16 +30,16 @@ func (c *Coordinator) Records(ctx context.Context, users []string) ([]plan.Recor
 			records = append(records, r)
 		}
 	}
-	list := make([]plan.Record, len(records))
+	list := make([]migrationplan.Record, len(records))
 	for i, r := range records {
 		list[i] = describeRecord(r)
 	}
-	slices.SortFunc(list, func(a, b plan.Record) int { return cmp.Compare(a.User, b.User) })
-	return slices.CompactFunc(list, func(a, b plan.Record) bool { return a.User == b.User }), nil
+	slices.SortFunc(list, func(a, b migrationplan.Record) int { return cmp.Compare(a.User, b.User) })
+	return slices.CompactFunc(list, func(a, b migrationplan.Record) bool { return a.User == b.User }), nil
 }
 
-func describeRecord(r placement.Record) plan.Record {
-	return plan.Record{
+func describeRecord(r placement.Record) migrationplan.Record {
+	return migrationplan.Record{
 		User:  r.User,
 		Place: cmp.Or(r.Place.String(), r.Migration.From), // 0.7.0 records no place before the switch
 		State: r.Migration.State,
@@ -49,8 +49,8 @@ func describeRecord(r placement.Record) plan.Record {
 	}
 }
 
-// CountRecords implements plan.Coordinator.
-func (c *Coordinator) CountRecords(ctx context.Context) (count plan.RecordCount, err error) {
+// CountRecords implements migrationplan.Coordinator.
+func (c *Coordinator) CountRecords(ctx context.Context) (count migrationplan.RecordCount, err error) {
 	if err := c.o.Gate.Known(ctx); err != nil {
 		return count, err
 	}

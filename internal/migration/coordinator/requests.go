@@ -9,10 +9,10 @@ import (
 	"strings"
 	"time"
 
-	"github.com/starling-mail/starling/config"
-	"github.com/starling-mail/starling/internal/base/ending"
-	"github.com/starling-mail/starling/internal/peers/nodemsg"
-	"github.com/starling-mail/starling/internal/proxy/gate"
+	"github.com/starling-mail/starling/internal/config"
+	"github.com/starling-mail/starling/internal/format/nodemsg"
+	"github.com/starling-mail/starling/internal/frontend/ending"
+	"github.com/starling-mail/starling/internal/frontend/gate"
 	"github.com/starling-mail/starling/internal/proxy/placement"
 	"github.com/starling-mail/starling/mailbox"
 )

@@ -4,7 +4,7 @@ import (
 	"testing"
 	"time"
 
-	"github.com/starling-mail/starling/internal/proxy/gate"
+	"github.com/starling-mail/starling/internal/frontend/gate"
 )
 
 // TestPauseAwaitsDeliveries: a mail that reached the source after the last copy would be lost.

@@ -8,7 +8,7 @@ import (
 	"maps"
 	"sync"
 
-	"github.com/starling-mail/starling/internal/migration/plan"
+	"github.com/starling-mail/starling/internal/admin/migrationplan"
 	"github.com/starling-mail/starling/internal/proxy"
 	"github.com/starling-mail/starling/internal/proxy/placement"
 	"github.com/starling-mail/starling/mailbox"
@@ -28,8 +28,8 @@ type migrationRun struct {
 	paused         bool             // some node may have paused the user
 }
 
-// Begin implements plan.Coordinator.
-func (c *Coordinator) Begin(ctx context.Context, r plan.Request, report func(plan.Plan)) error {
+// Begin implements migrationplan.Coordinator.
+func (c *Coordinator) Begin(ctx context.Context, r migrationplan.Request, report func(migrationplan.Plan)) error {
 	user, err := c.ownerOf(ctx, r.User)
 	if err != nil {
 		return err
@@ -85,8 +85,8 @@ func (c *Coordinator) end(ctx context.Context, run *migrationRun) {
 	maps.DeleteFunc(c.runs, func(_ string, other *migrationRun) bool { return other == run })
 }
 
-// Continue implements plan.Coordinator.
-func (c *Coordinator) Continue(ctx context.Context, s plan.Step) error {
+// Continue implements migrationplan.Coordinator.
+func (c *Coordinator) Continue(ctx context.Context, s migrationplan.Step) error {
 	run := c.runOf(s.User)
 	if run == nil || run.id != s.ID {
 		return errRunEnded
@@ -100,18 +100,18 @@ func (c *Coordinator) Continue(ctx context.Context, s plan.Step) error {
 		return errors.New("an administrator has moved the user in the meantime")
 	}
 	ctx = context.WithoutCancel(ctx) // a step ends in order, even if the command is killed
-	if s.Action == plan.Refuse {
+	if s.Action == migrationplan.Refuse {
 		return c.recordRefusal(ctx, run)
 	}
 	if run.refused {
 		return errRunEnded
 	}
 	switch s.Action {
-	case plan.Claim:
+	case migrationplan.Claim:
 		return c.claim(ctx, run)
-	case plan.Pause:
+	case migrationplan.Pause:
 		return c.pause(ctx, run, s)
-	case plan.Switch:
+	case migrationplan.Switch:
 		defer c.resume(ctx, run)
 		return c.switchUser(ctx, run)
 	}
@@ -188,7 +188,7 @@ func (c *Coordinator) decide(ctx context.Context, run *migrationRun, state strin
 	return err
 }
 
-func (c *Coordinator) pause(ctx context.Context, run *migrationRun, s plan.Step) error {
+func (c *Coordinator) pause(ctx context.Context, run *migrationRun, s migrationplan.Step) error {
 	if run.paused { // a second pause would hide the expiry of the first one
 		return errors.New("the user is paused already")
 	}

@@ -6,7 +6,7 @@ import (
 	"testing"
 	"testing/synctest"
 
-	"github.com/starling-mail/starling/internal/migration/plan"
+	"github.com/starling-mail/starling/internal/admin/migrationplan"
 	"github.com/starling-mail/starling/internal/proxy/placement"
 	"github.com/starling-mail/starling/mailbox"
 )
@@ -40,17 +40,17 @@ func withEachFault(t *testing.T, subject string, test func(*lab)) {
 func TestSwitch(t *testing.T) {
 	inLab(t, func(l *lab) {
 		l.last().logIn()
-		c := l.migrate(plan.Claim)
+		c := l.migrate(migrationplan.Claim)
 		l.wantDeliveries(oldBackend, oldBackend, oldBackend)
 		l.wantSaved(oldBackend, placement.Copying)
 
-		l.must(c.step(plan.Pause))
+		l.must(c.step(migrationplan.Pause))
 		l.wantDeliveries(nowhere, nowhere, nowhere)
 		if l.last().connected.Load() {
 			l.t.Error("a client has survived the pause")
 		}
 
-		l.must(c.step(plan.Switch))
+		l.must(c.step(migrationplan.Switch))
 		l.wantDeliveries(newBackend, newBackend, newBackend)
 		l.wantSaved(newBackend, placement.Done)
 		for _, n := range l.nodes {
@@ -69,7 +69,7 @@ func TestFailedReservation(t *testing.T) {
 		l.wantSaved("", "")
 
 		l.setFault(checkUser, nil)
-		l.migrate(plan.Claim)
+		l.migrate(migrationplan.Claim)
 	})
 }
 
@@ -88,17 +88,17 @@ func TestOneCommandForEachUser(t *testing.T) {
 
 func TestMissedClaim(t *testing.T) {
 	withEachFault(t, placement.Copying, func(l *lab) {
-		l.migrate(plan.Claim, plan.Pause, plan.Switch)
+		l.migrate(migrationplan.Claim, migrationplan.Pause, migrationplan.Switch)
 		l.wantDeliveries(newBackend, newBackend, newBackend)
 	})
 }
 
 func TestFailedPause(t *testing.T) {
 	withEachFault(t, pauseUser, func(l *lab) {
-		c := l.migrate(plan.Claim)
-		l.fails(c.step(plan.Pause), "no answer")
+		c := l.migrate(migrationplan.Claim)
+		l.fails(c.step(migrationplan.Pause), "no answer")
 		l.wantDeliveries(oldBackend, oldBackend, oldBackend)
-		l.fails(c.step(plan.Switch), "has ended")
+		l.fails(c.step(migrationplan.Switch), "has ended")
 		l.wantSaved(oldBackend, placement.Copying)
 	})
 }
@@ -107,23 +107,23 @@ func TestClientPreventsPause(t *testing.T) {
 	inLab(t, func(l *lab) {
 		l.last().stubborn.Store(true)
 		l.last().logIn()
-		c := l.migrate(plan.Claim)
-		l.fails(c.step(plan.Pause), "still connected")
+		c := l.migrate(migrationplan.Claim)
+		l.fails(c.step(migrationplan.Pause), "still connected")
 		l.wantDeliveries(oldBackend, oldBackend, oldBackend)
 	})
 }
 
 func TestKilledCommand(t *testing.T) {
 	inLab(t, func(l *lab) {
-		l.migrate(plan.Claim, plan.Pause).end()
+		l.migrate(migrationplan.Claim, migrationplan.Pause).end()
 		l.wantDeliveries(oldBackend, oldBackend, oldBackend)
 	})
 }
 
 func TestFailedConfirmation(t *testing.T) {
 	withEachFault(t, confirmPause, func(l *lab) {
-		c := l.migrate(plan.Claim, plan.Pause)
-		l.fails(c.step(plan.Switch), "no answer")
+		c := l.migrate(migrationplan.Claim, migrationplan.Pause)
+		l.fails(c.step(migrationplan.Switch), "no answer")
 		l.wantDeliveries(oldBackend, oldBackend, oldBackend)
 		l.wantSaved(oldBackend, placement.Copying)
 		if l.last().closedAccount.Load() {
@@ -132,7 +132,7 @@ func TestFailedConfirmation(t *testing.T) {
 
 		c.end()
 		l.setFault(confirmPause, nil)
-		l.migrate(plan.Pause, plan.Switch)
+		l.migrate(migrationplan.Pause, migrationplan.Switch)
 		l.wantDeliveries(newBackend, newBackend, newBackend)
 	})
 }
@@ -147,9 +147,9 @@ func TestVeto(t *testing.T) {
 	} {
 		t.Run(reason, func(t *testing.T) {
 			inLab(t, func(l *lab) {
-				c := l.migrate(plan.Claim, plan.Pause)
+				c := l.migrate(migrationplan.Claim, migrationplan.Pause)
 				disturb(l)
-				l.fails(c.step(plan.Switch), reason)
+				l.fails(c.step(migrationplan.Switch), reason)
 				l.wantDeliveries(oldBackend, oldBackend, oldBackend)
 			})
 		})
@@ -158,9 +158,9 @@ func TestVeto(t *testing.T) {
 
 func TestUnsavedFirstPhase(t *testing.T) {
 	inLab(t, func(l *lab) {
-		c := l.migrate(plan.Claim, plan.Pause)
+		c := l.migrate(migrationplan.Claim, migrationplan.Pause)
 		l.nodes[0].breakDisk()
-		l.fails(c.step(plan.Switch), "migrations.jsonl")
+		l.fails(c.step(migrationplan.Switch), "migrations.jsonl")
 		l.wantDeliveries(oldBackend, oldBackend, oldBackend)
 	})
 }
@@ -168,13 +168,13 @@ func TestUnsavedFirstPhase(t *testing.T) {
 // TestUnsavedDecision: nodes that have confirmed must not guess the outcome, however long it takes.
 func TestUnsavedDecision(t *testing.T) {
 	inLab(t, func(l *lab) {
-		c := l.migrate(plan.Claim, plan.Pause)
+		c := l.migrate(migrationplan.Claim, migrationplan.Pause)
 		l.setFault(confirmPause, func(_ context.Context, handle func() error) error {
 			synctest.Wait() // until the coordinator has confirmed too
 			l.nodes[0].breakDisk()
 			return handle()
 		})
-		l.fails(c.step(plan.Switch), "migrations.jsonl")
+		l.fails(c.step(migrationplan.Switch), "migrations.jsonl")
 		l.outlastPause()
 		l.wantDeliveries(nowhere, nowhere, nowhere)
 	})
@@ -183,7 +183,7 @@ func TestUnsavedDecision(t *testing.T) {
 func TestMissedCommit(t *testing.T) {
 	inLab(t, func(l *lab) {
 		l.setFault(placement.Done, refusal)
-		l.migrate(plan.Claim, plan.Pause, plan.Switch)
+		l.migrate(migrationplan.Claim, migrationplan.Pause, migrationplan.Switch)
 		l.wantDeliveries(newBackend, newBackend, nowhere)
 		l.outlastPause()
 		l.wantDeliveries(newBackend, newBackend, newBackend)
@@ -193,10 +193,10 @@ func TestMissedCommit(t *testing.T) {
 
 func TestMissedAbort(t *testing.T) {
 	inLab(t, func(l *lab) {
-		c := l.migrate(plan.Claim, plan.Pause)
+		c := l.migrate(migrationplan.Claim, migrationplan.Pause)
 		l.setFault(confirmPause, refusal)
 		l.setFault(placement.Copying, refusal)
-		l.fails(c.step(plan.Switch), "no answer")
+		l.fails(c.step(migrationplan.Switch), "no answer")
 		l.wantDeliveries(oldBackend, oldBackend, nowhere)
 		l.outlastPause()
 		l.wantDeliveries(oldBackend, oldBackend, oldBackend)
@@ -206,7 +206,7 @@ func TestMissedAbort(t *testing.T) {
 func TestMissedResumption(t *testing.T) {
 	inLab(t, func(l *lab) {
 		l.setFault(resumeUser, silence)
-		l.migrate(plan.Claim, plan.Pause, plan.Switch)
+		l.migrate(migrationplan.Claim, migrationplan.Pause, migrationplan.Switch)
 		l.wantDeliveries(newBackend, newBackend, nowhere)
 		l.outlastPause()
 		l.wantDeliveries(newBackend, newBackend, newBackend)

@@ -8,14 +8,14 @@ import (
 	"strings"
 	"sync"
 
-	"github.com/starling-mail/starling/internal/migration/plan"
+	"github.com/starling-mail/starling/internal/admin/migrationplan"
 )
 
 // A backup job for 0.7.0 saves the directory migrations, but not migrations.jsonl. After a restore,
 // the files in this directory are the only sign that users were switched.
 
 func (a *Audit) switchFolder() string {
-	return filepath.Join(a.o.Config().Server.DataDir, plan.Folder)
+	return filepath.Join(a.o.Config().Server.DataDir, migrationplan.Folder)
 }
 
 // checkSwitchFiles finds the users who are served at the source of a switch that only a file tells of.
@@ -25,7 +25,7 @@ func (a *Audit) checkSwitchFiles(ctx context.Context) (findings []disagreement) 
 	storeUsers := sync.OnceValue(func() map[string]string { return a.storeUsersByFile(ctx) })
 	failures := 0
 	for _, entry := range entries {
-		if filepath.Ext(entry.Name()) != plan.SwitchExtension || ctx.Err() != nil {
+		if filepath.Ext(entry.Name()) != migrationplan.SwitchExtension || ctx.Err() != nil {
 			continue
 		}
 		file, err := readSwitchFile(filepath.Join(a.switchFolder(), entry.Name()))
@@ -57,18 +57,18 @@ func (a *Audit) checkSwitchFiles(ctx context.Context) (findings []disagreement) 
 }
 
 // onlyFileKnows reports whether the node knows nothing else of the switch in a file.
-func (a *Audit) onlyFileKnows(user string, file plan.SwitchFile) bool {
+func (a *Audit) onlyFileKnows(user string, file migrationplan.SwitchFile) bool {
 	decidedLater := a.o.Director.LastDecided(user).After(file.Written)
 	return !decidedLater && !a.o.Director.PlacementOf(user).Migration.Unfinished()
 }
 
 // hasUnrecordedSwitch reports whether a user may have been switched, although no record says so.
 func (a *Audit) hasUnrecordedSwitch(user string) bool {
-	file, err := readSwitchFile(filepath.Join(a.switchFolder(), plan.FileName(user, plan.SwitchExtension)))
+	file, err := readSwitchFile(filepath.Join(a.switchFolder(), migrationplan.FileName(user, migrationplan.SwitchExtension)))
 	return err == nil && a.onlyFileKnows(user, file)
 }
 
-func readSwitchFile(path string) (file plan.SwitchFile, err error) {
+func readSwitchFile(path string) (file migrationplan.SwitchFile, err error) {
 	text, err := os.ReadFile(path)
 	if err != nil {
 		return file, err
@@ -79,7 +79,7 @@ func readSwitchFile(path string) (file plan.SwitchFile, err error) {
 
 // userOfFile returns the user whose name has given a file its name, or "". Files of releases up to 0.8.0
 // have only the name at the source.
-func (a *Audit) userOfFile(name string, file plan.SwitchFile, storeUsers func() map[string]string) string {
+func (a *Audit) userOfFile(name string, file migrationplan.SwitchFile, storeUsers func() map[string]string) string {
 	candidates := []string{file.User, file.Source.LoginName}
 	for _, u := range a.o.Config().Upstreams {
 		for _, pattern := range u.Users {
@@ -90,7 +90,7 @@ func (a *Audit) userOfFile(name string, file plan.SwitchFile, storeUsers func() 
 	}
 	for _, candidate := range candidates {
 		user, err := a.o.Names.Normalize(candidate)
-		if err == nil && plan.FileName(user, plan.SwitchExtension) == name {
+		if err == nil && migrationplan.FileName(user, migrationplan.SwitchExtension) == name {
 			return user
 		}
 	}
@@ -102,7 +102,7 @@ func (a *Audit) storeUsersByFile(ctx context.Context) map[string]string {
 	users, _ := a.o.Store.UserList(ctx) // the status reports a store that fails
 	byFile := make(map[string]string, len(users))
 	for _, u := range users {
-		byFile[plan.FileName(u.Name, plan.SwitchExtension)] = u.Name
+		byFile[migrationplan.FileName(u.Name, migrationplan.SwitchExtension)] = u.Name
 	}
 	return byFile
 }
@@ -110,7 +110,7 @@ func (a *Audit) storeUsersByFile(ctx context.Context) map[string]string {
 // DismissSwitchFile records for good that the configuration decides on a user who has a file, but no
 // record. A withdrawn move would be forgotten after a while.
 func (a *Audit) DismissSwitchFile(ctx context.Context, user string) error {
-	_, err := os.Stat(filepath.Join(a.switchFolder(), plan.FileName(user, plan.SwitchExtension)))
+	_, err := os.Stat(filepath.Join(a.switchFolder(), migrationplan.FileName(user, migrationplan.SwitchExtension)))
 	if err != nil || a.o.Director.PlacementOf(user).User != "" {
 		return nil
 	}

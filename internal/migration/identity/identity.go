@@ -15,12 +15,12 @@ import (
 	"sync"
 	"time"
 
+	"github.com/starling-mail/starling/internal/admin/migrationplan"
 	"github.com/starling-mail/starling/internal/base/atomicfile"
-	"github.com/starling-mail/starling/internal/migration/plan"
+	"github.com/starling-mail/starling/internal/proxy/imapclient"
+	"github.com/starling-mail/starling/internal/proxy/upstream"
+	"github.com/starling-mail/starling/internal/transfer/imapimport"
 	"github.com/starling-mail/starling/mailbox"
-	"github.com/starling-mail/starling/mailstore/upstream"
-	"github.com/starling-mail/starling/mailstore/upstream/conn"
-	"github.com/starling-mail/starling/transfer/remote"
 )
 
 // proofLife is the time for which a server is known to heed the authorization identity. The check may
@@ -29,7 +29,7 @@ const proofLife = 24 * time.Hour
 
 // A Login is the login of a master user for another user.
 type Login struct {
-	Server *remote.Server
+	Server *imapimport.Server
 	Master upstream.Master
 	User   string
 }
@@ -65,7 +65,7 @@ func (c *Checker) hasProof(folder string, l Login) bool {
 
 func (l Login) proofFile(folder string) string {
 	subject := l.Server.Dialer.Addr + "\x00" + l.Master.User + "\x00" + l.Master.Separator
-	return filepath.Join(folder, plan.FileName(subject, ".identity"))
+	return filepath.Join(folder, migrationplan.FileName(subject, ".identity"))
 }
 
 // Check returns nil if a login opens another account than that of the master user, and keeps the proof in
@@ -93,15 +93,15 @@ func (c *Checker) Check(ctx context.Context, folder string, l Login) error {
 // compareAccounts creates a mailbox in the master user's own account for a moment, and looks for it in the
 // account that the login opens.
 func (l Login) compareAccounts(ctx context.Context) error {
-	own, err := l.connect(ctx, conn.Password(l.Master.User, l.Master.Password))
-	if conn.LoginRefused(err) {
+	own, err := l.connect(ctx, imapclient.Password(l.Master.User, l.Master.Password))
+	if imapclient.LoginRefused(err) {
 		return nil
 	}
 	if err != nil {
 		return err
 	}
 	defer own.Close()
-	ownInbox := conn.Select{Mailbox: mailbox.Inbox, ReadOnly: true}
+	ownInbox := imapclient.Select{Mailbox: mailbox.Inbox, ReadOnly: true}
 	err = own.Do(ctx, &ownInbox)
 	hasInbox := err == nil
 	if err != nil && !isRefused(err) {
@@ -114,24 +114,24 @@ func (l Login) compareAccounts(ctx context.Context) error {
 	}
 	defer opened.Close()
 	if !hasInbox { // Cyrus's administrators have none, so an account with one is not theirs
-		return opened.Do(ctx, &conn.Select{Mailbox: mailbox.Inbox, ReadOnly: true})
+		return opened.Do(ctx, &imapclient.Select{Mailbox: mailbox.Inbox, ReadOnly: true})
 	}
 
 	marker := "starling-" + strings.ToLower(rand.Text())
 	if personal := own.Namespaces().Personal; len(personal) > 0 {
 		marker = personal[0].Name + marker
 	}
-	err = own.Do(ctx, &conn.Create{Mailbox: marker})
+	err = own.Do(ctx, &imapclient.Create{Mailbox: marker})
 	if isRefused(err) {
 		return l.compareInboxes(ctx, opened, ownInbox.UIDValidity)
 	}
 	if err != nil {
 		return err
 	}
-	list := conn.List{Patterns: []string{marker}}
+	list := imapclient.List{Patterns: []string{marker}}
 	listErr := opened.Do(ctx, &list)
-	deleteErr := conn.IgnoreRefusal(own.Do(context.WithoutCancel(ctx), &conn.Delete{Mailbox: marker}))
-	if slices.ContainsFunc(list.Entries, func(e conn.Entry) bool { return e.Name == marker }) {
+	deleteErr := imapclient.IgnoreRefusal(own.Do(context.WithoutCancel(ctx), &imapclient.Delete{Mailbox: marker}))
+	if slices.ContainsFunc(list.Entries, func(e imapclient.Entry) bool { return e.Name == marker }) {
 		return l.sameAccount()
 	}
 	return errors.Join(listErr, deleteErr)
@@ -151,8 +151,8 @@ func (l Login) sameAccount() error {
 
 // compareInboxes is the weaker test for a master user who cannot create mailboxes. Two accounts may have
 // the same UIDVALIDITY, so it can only prove that they differ.
-func (l Login) compareInboxes(ctx context.Context, opened *conn.Conn, ownValidity uint32) error {
-	inbox := conn.Select{Mailbox: mailbox.Inbox, ReadOnly: true}
+func (l Login) compareInboxes(ctx context.Context, opened *imapclient.Conn, ownValidity uint32) error {
+	inbox := imapclient.Select{Mailbox: mailbox.Inbox, ReadOnly: true}
 	if err := opened.Do(ctx, &inbox); err != nil {
 		return err
 	}
@@ -161,12 +161,12 @@ func (l Login) compareInboxes(ctx context.Context, opened *conn.Conn, ownValidit
 	}
 
 	// On read-only storage, Courier makes up another UIDVALIDITY for each login.
-	again, err := l.connect(ctx, conn.Password(l.Master.User, l.Master.Password))
+	again, err := l.connect(ctx, imapclient.Password(l.Master.User, l.Master.Password))
 	if err != nil {
 		return err
 	}
 	defer again.Close()
-	ownInbox := conn.Select{Mailbox: mailbox.Inbox, ReadOnly: true}
+	ownInbox := imapclient.Select{Mailbox: mailbox.Inbox, ReadOnly: true}
 	if err := again.Do(ctx, &ownInbox); err != nil {
 		return err
 	}
@@ -176,12 +176,12 @@ func (l Login) compareInboxes(ctx context.Context, opened *conn.Conn, ownValidit
 	return nil
 }
 
-func (l Login) connect(ctx context.Context, auth conn.Auth) (*conn.Conn, error) {
-	account := remote.Account{Server: l.Server, Auth: auth}
+func (l Login) connect(ctx context.Context, auth imapclient.Auth) (*imapclient.Conn, error) {
+	account := imapimport.Account{Server: l.Server, Auth: auth}
 	return account.Connect(ctx)
 }
 
 // isRefused reports whether a server has refused a command, and would do so again.
 func isRefused(err error) bool {
-	return err != nil && conn.IgnoreRefusal(err) == nil && !conn.Transient(err)
+	return err != nil && imapclient.IgnoreRefusal(err) == nil && !imapclient.Transient(err)
 }

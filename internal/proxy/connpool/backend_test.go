@@ -13,9 +13,9 @@ import (
 	"testing/synctest"
 	"time"
 
-	"github.com/starling-mail/starling/imapserver/imaptest"
 	"github.com/starling-mail/starling/internal/proxy/connpool"
-	"github.com/starling-mail/starling/mailstore/upstream/conn"
+	"github.com/starling-mail/starling/internal/proxy/imapclient"
+	"github.com/starling-mail/starling/internal/testsupport/imaptest"
 )
 
 // A backend is a fake server on which all users have the same password.
@@ -60,8 +60,8 @@ func newBackend() *backend {
 }
 
 func (f *backend) options() connpool.Options {
-	o := connpool.DefaultOptions(&conn.Dialer{Addr: "mail.example.org:143", Security: conn.Plain,
-		Limits: conn.DefaultLimits(), Timeouts: conn.DefaultTimeouts(), Connect: f.connect})
+	o := connpool.DefaultOptions(&imapclient.Dialer{Addr: "mail.example.org:143", Security: imapclient.Plain,
+		Limits: imapclient.DefaultLimits(), Timeouts: imapclient.DefaultTimeouts(), Connect: f.connect})
 	o.MaxIdle = 5 * time.Minute
 	return o
 }
@@ -244,7 +244,9 @@ func (f *backend) queueLogin() time.Duration {
 }
 
 // password returns ada's login with this password.
-func password(p string) connpool.Login { return connpool.Login{Auth: conn.PasswordLogin("ada", p)} }
+func password(p string) connpool.Login {
+	return connpool.Login{Auth: imapclient.PasswordLogin("ada", p)}
+}
 
 // bubble runs f with a backend and a Server, in fake time. Afterwards no login may be queued,
 // and no connection may be open.

@@ -12,8 +12,8 @@ import (
 	"github.com/rs/zerolog"
 
 	"github.com/starling-mail/starling/internal/proxy/connpool"
+	"github.com/starling-mail/starling/internal/proxy/imapclient"
 	"github.com/starling-mail/starling/mailbox"
-	"github.com/starling-mail/starling/mailstore/upstream/conn"
 )
 
 // TestOnlyOneFindsOut checks that a single login tries whether the server is back. If it gets no
@@ -146,7 +146,7 @@ func TestRefusalEndsOutage(t *testing.T) {
 		}
 		f.set(func() { f.down, f.password = false, "other" })
 		later(time.Minute)
-		if _, err := s.Login(t.Context(), "ada", secret); !conn.LoginRefused(err) {
+		if _, err := s.Login(t.Context(), "ada", secret); !imapclient.LoginRefused(err) {
 			t.Fatal(err)
 		}
 		if s.Stats().Down {

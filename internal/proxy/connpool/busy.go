@@ -6,8 +6,8 @@ import (
 	"time"
 
 	"github.com/starling-mail/starling/internal/base/backoff"
-	"github.com/starling-mail/starling/internal/base/clientcommand"
 	"github.com/starling-mail/starling/internal/base/pause"
+	"github.com/starling-mail/starling/internal/proxy/clientcommand"
 	"github.com/starling-mail/starling/internal/proxy/connpool/scheduler"
 	"github.com/starling-mail/starling/internal/proxy/refusal"
 )

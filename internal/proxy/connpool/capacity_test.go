@@ -6,7 +6,7 @@ import (
 	"time"
 
 	"github.com/starling-mail/starling/internal/proxy/connpool"
-	"github.com/starling-mail/starling/mailstore/upstream/conn"
+	"github.com/starling-mail/starling/internal/proxy/imapclient"
 )
 
 // TestFullServer: as many users as the server has processes log in, watch and run commands, whether
@@ -69,7 +69,7 @@ func TestNewClientAvoidsHangingConnection(t *testing.T) {
 		})
 		later(2 * time.Second)
 		c := logIn(t, s, secret)
-		if err := c.account.Run(c.ctx, connpool.Want{}, false, func(c *conn.Conn) error { return c.Do(t.Context(), &conn.Unselect{}) }); err != nil {
+		if err := c.account.Run(c.ctx, connpool.Want{}, false, func(c *imapclient.Conn) error { return c.Do(t.Context(), &imapclient.Unselect{}) }); err != nil {
 			t.Error(err)
 		}
 	})
@@ -110,7 +110,7 @@ func TestFullServerAfterWrongPassword(t *testing.T) {
 
 func failLogin(t *testing.T, s *connpool.Server) {
 	t.Helper()
-	if _, err := s.Login(t.Context(), "bob", password("wrong")); !conn.LoginRefused(err) {
+	if _, err := s.Login(t.Context(), "bob", password("wrong")); !imapclient.LoginRefused(err) {
 		t.Fatalf("wrong password: %v", err)
 	}
 }

@@ -9,8 +9,8 @@ import (
 	"time"
 
 	"github.com/starling-mail/starling/internal/proxy/connpool"
+	"github.com/starling-mail/starling/internal/proxy/imapclient"
 	"github.com/starling-mail/starling/mailbox"
-	"github.com/starling-mail/starling/mailstore/upstream/conn"
 )
 
 // A client holds a credential until the test ends.
@@ -50,13 +50,13 @@ func logInAs(t *testing.T, s *connpool.Server, name string, l connpool.Login) *c
 
 // run runs a command, and returns the password with which its connection has logged in.
 func (c *client) run(w connpool.Want) (password string, err error) {
-	check := func(c *conn.Conn) error { return c.Do(context.Background(), &conn.Raw{Command: "CHECK"}) }
+	check := func(c *imapclient.Conn) error { return c.Do(context.Background(), &imapclient.Raw{Command: "CHECK"}) }
 	if c.released {
 		err = c.account.Run(c.ctx, w, true, check)
 	} else {
 		err = c.session().Run(c.ctx, w, check)
 	}
-	if answer, ok := errors.AsType[*conn.StatusError](err); ok && answer.Code == "CANNOT" {
+	if answer, ok := errors.AsType[*imapclient.StatusError](err); ok && answer.Code == "CANNOT" {
 		return answer.Text, nil
 	}
 	return "", err
@@ -188,7 +188,7 @@ func TestKickEndsOneCredential(t *testing.T) {
 			f.kick("phone")
 			later(time.Second)
 			phone.expectEnded(true)
-			if _, err := phone.run(connpool.Want{}); !conn.LoginRefused(err) {
+			if _, err := phone.run(connpool.Want{}); !imapclient.LoginRefused(err) {
 				t.Errorf("a command after the end: %v", err)
 			}
 			laptop.expect("secret")
@@ -352,8 +352,8 @@ func TestRefusedRequestsKeepTheConnection(t *testing.T) {
 		c := logIn(t, s, secret)
 		for range 10 {
 			l := get(t, c.account, connpool.Want{})
-			l.Refused(&conn.StatusError{Command: "EXAMINE", Type: "NO", Code: "NONEXISTENT"})
-			l.Refused(&conn.StatusError{Command: "UID SEARCH", Type: "BAD", Text: "select a mailbox first"})
+			l.Refused(&imapclient.StatusError{Command: "EXAMINE", Type: "NO", Code: "NONEXISTENT"})
+			l.Refused(&imapclient.StatusError{Command: "UID SEARCH", Type: "BAD", Text: "select a mailbox first"})
 			l.Release()
 		}
 		if _, logins := f.count(); logins != 1 {

@@ -5,7 +5,7 @@ import (
 	"testing"
 	"time"
 
-	"github.com/starling-mail/starling/internal/base/departure"
+	"github.com/starling-mail/starling/internal/frontend/admission"
 	"github.com/starling-mail/starling/internal/proxy/connpool"
 )
 
@@ -25,15 +25,15 @@ func TestLeavingAfterAMiss(t *testing.T) {
 		"a verified password":         {time.Hour, "ann", connpool.Login{Auth: other.Auth, Verified: true}, false},
 	} {
 		slow := func(o *connpool.Options) {
-			o.LoginInterval = 2 * departure.Grace
+			o.LoginInterval = 2 * admission.DepartureGrace
 			o.LoginBurst = 1
 			o.Trust = c.trust
 		}
 		bubble(t, slow, func(t *testing.T, _ *backend, s *connpool.Server) {
 			logInAs(t, s, "ann", secret)
-			_, err := s.Login(departure.With(t.Context(), func() bool { return true }), c.account, c.login)
-			missed := errors.Is(err, departure.ErrLeftAfterMiss)
-			if !errors.Is(err, departure.ErrLeft) || missed != c.want {
+			_, err := s.Login(admission.WithClient(t.Context(), func() bool { return true }), c.account, c.login)
+			missed := errors.Is(err, admission.ErrLeftAfterMiss)
+			if !errors.Is(err, admission.ErrLeft) || missed != c.want {
 				t.Errorf("%s: %v; after a miss: %v", name, err, missed)
 			}
 		})

@@ -5,7 +5,7 @@ import (
 	"crypto/rand"
 	"crypto/sha256"
 
-	"github.com/starling-mail/starling/mailstore/upstream/conn"
+	"github.com/starling-mail/starling/internal/proxy/imapclient"
 )
 
 // A Fingerprint lets another node find out whether it has the same password or token. It consists
@@ -14,13 +14,13 @@ type Fingerprint [2 * saltSize]byte
 
 const saltSize = 16
 
-func newFingerprint(auth conn.Auth) (f Fingerprint) {
+func newFingerprint(auth imapclient.Auth) (f Fingerprint) {
 	rand.Read(f[:saltSize])
 	copy(f[saltSize:], f.hash(auth))
 	return f
 }
 
-func (f Fingerprint) hash(auth conn.Auth) []byte {
+func (f Fingerprint) hash(auth imapclient.Auth) []byte {
 	_, secret, _ := auth.SASL()
 	mac := hmac.New(sha256.New, f[:saltSize])
 	mac.Write(secret)

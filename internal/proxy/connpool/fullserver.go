@@ -10,7 +10,7 @@ import (
 
 	"github.com/starling-mail/starling/internal/base/pause"
 	"github.com/starling-mail/starling/internal/proxy/connpool/scheduler"
-	"github.com/starling-mail/starling/mailstore/upstream/conn"
+	"github.com/starling-mail/starling/internal/proxy/imapclient"
 )
 
 // A server whose processes are all in use does not say so. Courier and Cyrus leave new connections
@@ -29,7 +29,7 @@ const (
 
 // connectShedding is connect. If a client waits for its first connection, and the server may be full,
 // it closes unused connections and tries once more.
-func (s *Server) connectShedding(ctx context.Context, at *attempt) (*conn.Conn, error) {
+func (s *Server) connectShedding(ctx context.Context, at *attempt) (*imapclient.Conn, error) {
 	c, err := s.connect(ctx, at)
 	upTo := scheduler.SpareUnused
 	switch {
@@ -41,7 +41,7 @@ func (s *Server) connectShedding(ctx context.Context, at *attempt) (*conn.Conn, 
 				upTo = scheduler.SpareWatcher
 			}
 		})
-	case conn.CodeOf(err) != imap.ResponseCodeUnavailable || atLimit(err):
+	case imapclient.CodeOf(err) != imap.ResponseCodeUnavailable || atLimit(err):
 		return c, err
 	}
 	if !s.shed(upTo) {

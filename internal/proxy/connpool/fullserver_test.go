@@ -7,7 +7,7 @@ import (
 	"time"
 
 	"github.com/starling-mail/starling/internal/proxy/connpool"
-	"github.com/starling-mail/starling/mailstore/upstream/conn"
+	"github.com/starling-mail/starling/internal/proxy/imapclient"
 )
 
 // TestHangUpsInLogins: Dovecot hangs up if it is full, but also on a user whom its userdb lacks. Other
@@ -37,7 +37,7 @@ func TestHangUpsInLogins(t *testing.T) {
 					later(2 * time.Minute)
 					continue
 				}
-				_, err := s.Login(t.Context(), user, connpool.Login{Auth: conn.PasswordLogin(user, "secret")})
+				_, err := s.Login(t.Context(), user, connpool.Login{Auth: imapclient.PasswordLogin(user, "secret")})
 				if (err == nil) != (user == "healthy") {
 					t.Fatalf("login of %s: %v", user, err)
 				}

@@ -5,10 +5,10 @@ import (
 	"testing/synctest"
 	"time"
 
+	"github.com/starling-mail/starling/internal/mailstore"
 	"github.com/starling-mail/starling/internal/proxy/connpool"
+	"github.com/starling-mail/starling/internal/proxy/imapclient"
 	"github.com/starling-mail/starling/mailbox"
-	"github.com/starling-mail/starling/mailstore"
-	"github.com/starling-mail/starling/mailstore/upstream/conn"
 )
 
 // TestIdleOnesAreClosed checks that idle connections are closed, unless they were used meanwhile.
@@ -43,7 +43,7 @@ func TestSpareOnesAreClosed(t *testing.T) {
 			x, y := get(t, a, w), get(t, a, w)
 			for _, l := range []*connpool.Lease{x, y} {
 				if name != "" {
-					if err := l.Do(t.Context(), &conn.Select{Mailbox: name, ReadOnly: true}); err != nil {
+					if err := l.Do(t.Context(), &imapclient.Select{Mailbox: name, ReadOnly: true}); err != nil {
 						t.Fatal(err)
 					}
 				}
@@ -96,7 +96,7 @@ func TestDeadOnesAreFound(t *testing.T) {
 		}
 		f.cut() // too recently for a check
 		runs := 0
-		work := func(c *conn.Conn) error { runs++; return c.Do(t.Context(), &conn.Unselect{}) }
+		work := func(c *imapclient.Conn) error { runs++; return c.Do(t.Context(), &imapclient.Unselect{}) }
 		if err := a.Run(t.Context(), connpool.Want{}, true, work); err != nil || runs != 2 {
 			t.Errorf("%v in %d runs", err, runs)
 		}
@@ -151,7 +151,7 @@ func TestStatsOfConnections(t *testing.T) {
 		x, y := get(t, a, connpool.Want{}), get(t, a, connpool.Want{Watch: true})
 		expect(mailstore.UpstreamStats{Working: 1, Watching: 1, Opened: 2})
 		f.cut()
-		if err := x.Do(t.Context(), &conn.Noop{}); err == nil {
+		if err := x.Do(t.Context(), &imapclient.Noop{}); err == nil {
 			t.Error("a connection that was cut works")
 		}
 		x.Release()

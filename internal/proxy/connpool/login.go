@@ -4,15 +4,15 @@ import (
 	"context"
 	"net/netip"
 
-	"github.com/starling-mail/starling/mailstore/upstream/conn"
+	"github.com/starling-mail/starling/internal/proxy/imapclient"
 )
 
 // A Login has the credentials for an account.
 type Login struct {
-	Auth conn.Auth // the client's credentials, which the server verifies
+	Auth imapclient.Auth // the client's credentials, which the server verifies
 	// Pool has the credentials for further connections, such as a master user's. If it is nil, Auth
 	// is used.
-	Pool *conn.Auth
+	Pool *imapclient.Auth
 	// Verified says that the caller has verified Auth itself. Then even the first connection uses Pool.
 	Verified bool
 	// Acting says that Auth belongs to another user with the right to act for the account's user.
@@ -40,7 +40,7 @@ type Fence interface {
 	Held() error
 }
 
-func (l *Login) pool() conn.Auth {
+func (l *Login) pool() imapclient.Auth {
 	if l.Pool != nil {
 		return *l.Pool
 	}
@@ -48,7 +48,7 @@ func (l *Login) pool() conn.Auth {
 }
 
 // own returns the credentials for a connection that verifies the login.
-func (l *Login) own() conn.Auth {
+func (l *Login) own() imapclient.Auth {
 	if l.Verified {
 		return l.pool()
 	}

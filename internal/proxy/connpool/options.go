@@ -9,15 +9,15 @@ import (
 
 	"github.com/starling-mail/starling/internal/base/backoff"
 	"github.com/starling-mail/starling/internal/base/defaults"
-	"github.com/starling-mail/starling/mailstore/upstream/conn"
+	"github.com/starling-mail/starling/internal/proxy/imapclient"
 )
 
 // Options say how to use a server.
 type Options struct {
-	Dialer *conn.Dialer
+	Dialer *imapclient.Dialer
 	// Prepare, if set, runs on each new connection after the login, for commands such as ID and
 	// ENABLE.
-	Prepare func(ctx context.Context, c *conn.Conn) error
+	Prepare func(ctx context.Context, c *imapclient.Conn) error
 	// Forward sends the client's address with ID (x-originating-ip) before each login. Servers with
 	// Dovecot's greeting get the address even without Forward. Dovecot believes it only from nodes
 	// in login_trusted_networks.
@@ -96,7 +96,7 @@ func (o *Options) Current() *Options {
 }
 
 // DefaultOptions returns options for a server that has the same operator as this node.
-func DefaultOptions(d *conn.Dialer) Options {
+func DefaultOptions(d *imapclient.Dialer) Options {
 	return Options{
 		Dialer:          d,
 		MaxConnections:  defaults.UpstreamsConnections,

@@ -7,12 +7,12 @@ import (
 	"sync"
 	"time"
 
-	"github.com/starling-mail/starling/internal/base/departure"
 	"github.com/starling-mail/starling/internal/base/pause"
+	"github.com/starling-mail/starling/internal/frontend/admission"
 	"github.com/starling-mail/starling/internal/proxy/connpool/scheduler"
+	"github.com/starling-mail/starling/internal/proxy/imapclient"
 	"github.com/starling-mail/starling/internal/proxy/refusal"
 	"github.com/starling-mail/starling/mailbox"
-	"github.com/starling-mail/starling/mailstore/upstream/conn"
 )
 
 // A policy gives a scheduler.Backend its lock and its clock.
@@ -96,13 +96,13 @@ func (s *Server) awaitVerdict(ctx context.Context, at *attempt, l *scheduler.Log
 			hurry = nil
 		case <-hint:
 			hint = nil
-		case <-departure.NextCheck(ctx, arrived):
+		case <-admission.NextCheck(ctx, arrived):
 		case <-decided:
 		case <-ctx.Done():
 			return context.Cause(ctx)
 		}
-		if departure.Left(ctx, arrived) {
-			return unavailable(departure.ErrLeft)
+		if admission.ClientLeft(ctx, arrived) {
+			return unavailable(admission.ErrLeft)
 		}
 		if priority := at.priority(); priority != l.Priority {
 			s.enqueue(l, priority, decided)
@@ -147,7 +147,7 @@ func (s *Server) finishLogin(l *scheduler.Login, outcome scheduler.Outcome, err 
 
 // outcomeOf returns what the result of an attempt says about the server.
 func outcomeOf(err error, serversFault bool) scheduler.Outcome {
-	_, answered := errors.AsType[*conn.StatusError](err)
+	_, answered := errors.AsType[*imapclient.StatusError](err)
 	switch {
 	case err == nil, answered: // one user's wrong password must not prolong the outage for all
 		return scheduler.Reached
@@ -158,8 +158,8 @@ func outcomeOf(err error, serversFault bool) scheduler.Outcome {
 }
 
 // noteRefusal begins the back-off of r.User if e means throttling or a temporary problem.
-func (s *Server) noteRefusal(r scheduler.Refusal, e *conn.StatusError) {
-	verdict := conn.VerdictOf(e)
+func (s *Server) noteRefusal(r scheduler.Refusal, e *imapclient.StatusError) {
+	verdict := imapclient.VerdictOf(e)
 	r.Throttled = verdict.Reason == refusal.Throttled
 	r.RetryAfter = verdict.RetryAfter
 	if r.Throttled || verdict.Reason == refusal.Temporary && verdict.Temporary {

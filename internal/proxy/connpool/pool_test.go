@@ -11,14 +11,14 @@ import (
 	"time"
 
 	"github.com/starling-mail/starling/internal/proxy/connpool"
+	"github.com/starling-mail/starling/internal/proxy/imapclient"
 	"github.com/starling-mail/starling/mailbox"
-	"github.com/starling-mail/starling/mailstore/upstream/conn"
 )
 
 // TestLoginAsksTheServer checks right and wrong passwords, and how long an accepted one is trusted.
 func TestLoginAsksTheServer(t *testing.T) {
 	bubble(t, nil, func(t *testing.T, f *backend, s *connpool.Server) {
-		if _, err := s.Login(t.Context(), "ada", password("wrong")); !conn.LoginRefused(err) {
+		if _, err := s.Login(t.Context(), "ada", password("wrong")); !imapclient.LoginRefused(err) {
 			t.Fatalf("wrong password: %v", err)
 		}
 		if open, _ := f.count(); open != 0 {
@@ -29,7 +29,7 @@ func TestLoginAsksTheServer(t *testing.T) {
 		if _, n := f.count(); n != 2 {
 			t.Errorf("%d logins, want 2: the server is not asked again about the right password", n)
 		}
-		if _, err := s.Login(t.Context(), "ada", password("wrong")); !conn.LoginRefused(err) {
+		if _, err := s.Login(t.Context(), "ada", password("wrong")); !imapclient.LoginRefused(err) {
 			t.Errorf("wrong password beside a right one: %v", err)
 		}
 		time.Sleep(connpool.DefaultOptions(nil).Trust)
@@ -65,7 +65,7 @@ func TestReleaseForgets(t *testing.T) {
 		if _, held := s.Account("ada"); held {
 			t.Error("ada is still held")
 		}
-		if err := l.Do(t.Context(), &conn.Noop{}); err != nil {
+		if err := l.Do(t.Context(), &imapclient.Noop{}); err != nil {
 			t.Errorf("work in progress: %v", err)
 		}
 		l.Release()
@@ -214,7 +214,7 @@ func TestAffinity(t *testing.T) {
 		for _, name := range []string{"a", "b", ""} {
 			l := get(t, a, connpool.Want{})
 			if name != "" {
-				if err := l.Do(t.Context(), &conn.Select{Mailbox: name, ReadOnly: true}); err != nil {
+				if err := l.Do(t.Context(), &imapclient.Select{Mailbox: name, ReadOnly: true}); err != nil {
 					t.Fatal(err)
 				}
 			}
@@ -225,7 +225,7 @@ func TestAffinity(t *testing.T) {
 		}
 		for _, c := range []struct {
 			want connpool.Want
-			got  *conn.Conn
+			got  *imapclient.Conn
 		}{
 			{connpool.Want{Mailbox: "b", ReadOnly: true}, leases[1].Conn},
 			{connpool.Want{Mailbox: "a", ReadOnly: true, UIDValidity: 7}, leases[0].Conn},
@@ -273,14 +273,14 @@ func TestPasswordChanged(t *testing.T) {
 		f.cut()
 		time.Sleep(time.Hour)
 		for range 5 {
-			if _, err := a.Get(t.Context(), connpool.Want{}); !conn.LoginRefused(err) {
+			if _, err := a.Get(t.Context(), connpool.Want{}); !imapclient.LoginRefused(err) {
 				t.Errorf("old password: %v", err)
 			}
 		}
 		if _, n := f.count(); n != 2 {
 			t.Errorf("%d logins", n)
 		}
-		if _, err := s.Login(t.Context(), "ada", secret); !conn.LoginRefused(err) {
+		if _, err := s.Login(t.Context(), "ada", secret); !imapclient.LoginRefused(err) {
 			t.Errorf("old password of a client: %v", err)
 		}
 		b, err := s.Login(t.Context(), "ada", password("other"))
@@ -289,7 +289,7 @@ func TestPasswordChanged(t *testing.T) {
 		}
 		defer b.Release()
 		get(t, b, connpool.Want{}).Release()
-		if _, err := a.Get(t.Context(), connpool.Want{}); !conn.LoginRefused(err) {
+		if _, err := a.Get(t.Context(), connpool.Want{}); !imapclient.LoginRefused(err) {
 			t.Errorf("old password after a login with the new one: %v", err)
 		}
 	})
@@ -301,11 +301,11 @@ func TestPrepare(t *testing.T) {
 	var fails error
 	bubble(t, func(o *connpool.Options) {
 		o.Trust = 0
-		o.Prepare = func(context.Context, *conn.Conn) error { return fails }
+		o.Prepare = func(context.Context, *imapclient.Conn) error { return fails }
 	}, func(t *testing.T, f *backend, s *connpool.Server) {
 		mustLogin(t, s).Release()
-		fails = &conn.StatusError{Command: "ENABLE", Type: "NO"}
-		if _, err := s.Login(t.Context(), "ada", secret); conn.LoginRefused(err) || mailbox.KindOf(err) != mailbox.Unavailable {
+		fails = &imapclient.StatusError{Command: "ENABLE", Type: "NO"}
+		if _, err := s.Login(t.Context(), "ada", secret); imapclient.LoginRefused(err) || mailbox.KindOf(err) != mailbox.Unavailable {
 			t.Error(err)
 		}
 		if open, _ := f.count(); open != 0 {

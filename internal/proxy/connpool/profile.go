@@ -6,8 +6,8 @@ import (
 
 	"github.com/emersion/go-imap/v2"
 
+	"github.com/starling-mail/starling/internal/proxy/imapclient"
 	"github.com/starling-mail/starling/mailbox"
-	"github.com/starling-mail/starling/mailstore/upstream/conn"
 )
 
 // A server may restart with other software or settings, but clients read its capabilities and namespaces
@@ -19,14 +19,14 @@ type Profile struct {
 	Caps    imap.CapSet
 	QResync bool // is enabled
 
-	personal []conn.Prefix // never empty
+	personal []imapclient.Prefix // never empty
 }
 
 // profileOf returns the Profile of a new connection. If it equals known, which may be nil, that is the result.
-func profileOf(c *conn.Conn, known *Profile) *Profile {
+func profileOf(c *imapclient.Conn, known *Profile) *Profile {
 	p := &Profile{Caps: c.Caps(), QResync: c.QResync(), personal: c.Namespaces().Personal}
 	if len(p.personal) == 0 {
-		p.personal = []conn.Prefix{{Delimiter: c.Delimiter()}}
+		p.personal = []imapclient.Prefix{{Delimiter: c.Delimiter()}}
 	}
 	if known != nil && p.equal(known) {
 		return known

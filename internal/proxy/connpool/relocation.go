@@ -8,9 +8,9 @@ import (
 
 	"github.com/starling-mail/starling/internal/base/pause"
 	"github.com/starling-mail/starling/internal/proxy/connpool/scheduler"
+	"github.com/starling-mail/starling/internal/proxy/imapclient"
 	"github.com/starling-mail/starling/internal/proxy/refusal"
 	"github.com/starling-mail/starling/mailbox"
-	"github.com/starling-mail/starling/mailstore/upstream/conn"
 )
 
 // A Relocator finds the successor of a user's place in a pool. P is upstream.Place.
@@ -158,7 +158,7 @@ func (m *Relocation) Enter(to *Server, fence Fence, ended func()) error {
 // Arrive logs in with the client's own secret, and runs f on the connection. The login yields to those of
 // clients until awaited is closed. A refusal ends the credential, and so does a limit that the account's
 // other credentials have reached.
-func (m *Relocation) Arrive(ctx context.Context, s Session, awaited <-chan struct{}, f func(*conn.Conn) error) error {
+func (m *Relocation) Arrive(ctx context.Context, s Session, awaited <-chan struct{}, f func(*imapclient.Conn) error) error {
 	l, err := s.arrive(ctx, awaited)
 	for errors.Is(err, errBusy) { // only the node's own queue is full
 		m.queue.enter()
@@ -182,7 +182,7 @@ func (m *Relocation) noteFailure(cr *Credential, err error) {
 	a.mu.Lock()
 	defer a.mu.Unlock()
 	switch {
-	case conn.LoginRefused(err), scope == refusal.PostLogin: // a retry could also lock the user out
+	case imapclient.LoginRefused(err), scope == refusal.PostLogin: // a retry could also lock the user out
 		cr.revoke(err)
 	case isSurplus:
 		cr.dismiss()

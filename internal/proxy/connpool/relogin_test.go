@@ -7,7 +7,7 @@ import (
 	"time"
 
 	"github.com/starling-mail/starling/internal/proxy/connpool"
-	"github.com/starling-mail/starling/mailstore/upstream/conn"
+	"github.com/starling-mail/starling/internal/proxy/imapclient"
 )
 
 // TestOneLoginAfterAKick: connections that have ended together cause one login, also if their
@@ -19,7 +19,7 @@ func TestOneLoginAfterAKick(t *testing.T) {
 		f.cut()
 		_, before := f.count()
 		for _, l := range watchers {
-			_ = l.Do(t.Context(), &conn.Noop{})
+			_ = l.Do(t.Context(), &imapclient.Noop{})
 			l.Release()
 			c.mustRun()
 		}
@@ -37,7 +37,7 @@ func TestServerKickEndsTrust(t *testing.T) {
 		defer mustLogin(t, s).Release()
 		f.set(func() { f.password = "other" })
 		f.cut()
-		if _, err := s.Login(t.Context(), "ada", secret); !conn.LoginRefused(err) {
+		if _, err := s.Login(t.Context(), "ada", secret); !imapclient.LoginRefused(err) {
 			t.Errorf("the old password: %v", err)
 		}
 	})
@@ -55,7 +55,7 @@ func TestByeWithoutClose(t *testing.T) {
 				f.mute = nc
 			}
 		})
-		later(time.Minute + conn.DefaultTimeouts().Response)
+		later(time.Minute + imapclient.DefaultTimeouts().Response)
 		c.expectEnded(true)
 	})
 }
@@ -191,7 +191,7 @@ func TestShareAddresses(t *testing.T) {
 			t.Error("two credentials")
 		}
 		f.set(func() { f.banned = "192.0.2.3" })
-		if _, err := s.Login(t.Context(), "ada", from("192.0.2.3")); !conn.LoginRefused(err) {
+		if _, err := s.Login(t.Context(), "ada", from("192.0.2.3")); !imapclient.LoginRefused(err) {
 			t.Errorf("a banned address: %v", err)
 		}
 	})

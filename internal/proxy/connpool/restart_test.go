@@ -7,10 +7,10 @@ import (
 	"testing"
 	"time"
 
-	"github.com/starling-mail/starling/internal/base/departure"
+	"github.com/starling-mail/starling/internal/frontend/admission"
 	"github.com/starling-mail/starling/internal/proxy/connpool"
+	"github.com/starling-mail/starling/internal/proxy/imapclient"
 	"github.com/starling-mail/starling/mailbox"
-	"github.com/starling-mail/starling/mailstore/upstream/conn"
 )
 
 // TestLoginsAfterRestart: as soon as the server is back, new logins succeed. They wait neither for
@@ -96,7 +96,7 @@ func TestFailedLoginsLeaveNothing(t *testing.T) {
 	} {
 		t.Run(name, func(t *testing.T) {
 			prepare := func(o *connpool.Options) {
-				o.Prepare = func(ctx context.Context, c *conn.Conn) error { return c.Do(ctx, &conn.Noop{}) }
+				o.Prepare = func(ctx context.Context, c *imapclient.Conn) error { return c.Do(ctx, &imapclient.Noop{}) }
 			}
 			bubble(t, prepare, func(t *testing.T, f *backend, s *connpool.Server) {
 				f.set(func() { f.checkable = true })
@@ -121,7 +121,7 @@ func TestNoLoginsForClientsThatHaveLeft(t *testing.T) {
 	bubble(t, slow, func(t *testing.T, f *backend, s *connpool.Server) {
 		logInAs(t, s, "first", secret)
 		began := time.Now()
-		gone := departure.With(t.Context(), func() bool { return true })
+		gone := admission.WithClient(t.Context(), func() bool { return true })
 		var logins sync.WaitGroup
 		defer logins.Wait()
 		for i := range 3 {
@@ -133,7 +133,7 @@ func TestNoLoginsForClientsThatHaveLeft(t *testing.T) {
 			})
 		}
 		later(time.Millisecond)
-		a, err := s.Login(departure.With(t.Context(), func() bool { return false }), "patient", secret)
+		a, err := s.Login(admission.WithClient(t.Context(), func() bool { return false }), "patient", secret)
 		if err != nil {
 			t.Fatal(err)
 		}

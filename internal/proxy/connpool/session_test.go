@@ -10,8 +10,8 @@ import (
 
 	"github.com/starling-mail/starling/internal/proxy/connpool"
 	"github.com/starling-mail/starling/internal/proxy/connpool/scheduler"
+	"github.com/starling-mail/starling/internal/proxy/imapclient"
 	"github.com/starling-mail/starling/mailbox"
-	"github.com/starling-mail/starling/mailstore/upstream/conn"
 )
 
 // logInMany returns the first of n clients of ada with the same password.
@@ -203,9 +203,9 @@ func TestSessionRepeatsOnNewConnection(t *testing.T) {
 		c := logIn(t, s, secret)
 		f.cut()
 		calls := 0
-		err := c.session().Run(c.ctx, connpool.Want{}, func(c *conn.Conn) error {
+		err := c.session().Run(c.ctx, connpool.Want{}, func(c *imapclient.Conn) error {
 			calls++
-			return c.Do(t.Context(), &conn.Noop{})
+			return c.Do(t.Context(), &imapclient.Noop{})
 		})
 		if calls != 2 || err != nil {
 			t.Errorf("%d calls and the error %v, want 2 calls and no error", calls, err)
@@ -227,7 +227,7 @@ func TestSessionEndsWithItsPassword(t *testing.T) {
 		f.expectCounts(t, 1, 2)
 
 		f.cut()
-		if _, err := c.run(connpool.Want{}); !conn.LoginRefused(err) {
+		if _, err := c.run(connpool.Want{}); !imapclient.LoginRefused(err) {
 			t.Errorf("a command after the kick: got %v, want the refusal of the login", err)
 		}
 		synctest.Wait()

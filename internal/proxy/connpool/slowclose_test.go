@@ -5,7 +5,7 @@ import (
 	"time"
 
 	"github.com/starling-mail/starling/internal/proxy/connpool"
-	"github.com/starling-mail/starling/mailstore/upstream/conn"
+	"github.com/starling-mail/starling/internal/proxy/imapclient"
 )
 
 // fillSlowServer lets a client's watchers use all four connections of a user. For the time slow,
@@ -30,7 +30,7 @@ func TestLoginWaitsForClosedConnections(t *testing.T) {
 			if err == nil {
 				a.Release()
 			}
-			if (err == nil) != admitted || err != nil && !conn.ConnectionLimit(err) {
+			if (err == nil) != admitted || err != nil && !imapclient.ConnectionLimit(err) {
 				t.Errorf("the server is slow for %v: %v", slow, err)
 			}
 			laptop.expectEnded(false)
@@ -46,7 +46,7 @@ func TestLoginWithoutRoomFailsAtOnce(t *testing.T) {
 		defer otherNode.Close()
 		logIn(t, otherNode, secret)
 		began := time.Now()
-		if _, err := s.Login(t.Context(), "ada", secret); !conn.ConnectionLimit(err) || time.Since(began) > 0 {
+		if _, err := s.Login(t.Context(), "ada", secret); !imapclient.ConnectionLimit(err) || time.Since(began) > 0 {
 			t.Errorf("after %v: %v", time.Since(began), err)
 		}
 	})

@@ -9,17 +9,17 @@ import (
 	"testing/synctest"
 	"time"
 
-	"github.com/starling-mail/starling/imapserver/imaptest"
 	"github.com/starling-mail/starling/internal/proxy/connpool"
+	"github.com/starling-mail/starling/internal/proxy/imapclient"
+	"github.com/starling-mail/starling/internal/testsupport/imaptest"
 	"github.com/starling-mail/starling/mailbox"
-	"github.com/starling-mail/starling/mailstore/upstream/conn"
 )
 
 // An exchange is a source of tokens that last an hour, a server that answers the first command after
 // the expiry with BYE, and a client.
 type exchange struct {
 	mu      sync.Mutex
-	token   conn.Token
+	token   imapclient.Token
 	failure error  // of the source
 	answer  string // to logins; empty: OK
 	logins  int
@@ -35,20 +35,20 @@ func (e *exchange) locked(f func()) {
 
 func (e *exchange) Revoked(why *mailbox.Error) { e.locked(func() { e.revoked = why }) }
 
-func (e *exchange) Token(context.Context) (conn.Token, error) {
+func (e *exchange) Token(context.Context) (imapclient.Token, error) {
 	e.mu.Lock()
 	defer e.mu.Unlock()
 	now := time.Now()
 	if e.failure == nil && !now.Before(e.token.RenewAt) {
-		e.token = conn.Token{Value: "t", RenewAt: now.Add(50 * time.Minute), Expiry: now.Add(time.Hour)}
+		e.token = imapclient.Token{Value: "t", RenewAt: now.Add(50 * time.Minute), Expiry: now.Add(time.Hour)}
 	}
 	if e.failure != nil && !now.Before(e.token.Expiry) {
-		return conn.Token{}, e.failure
+		return imapclient.Token{}, e.failure
 	}
 	return e.token, nil
 }
 
-func (e *exchange) Use(ctx context.Context, logIn func(conn.Token) (bool, error)) error {
+func (e *exchange) Use(ctx context.Context, logIn func(imapclient.Token) (bool, error)) error {
 	token, err := e.Token(ctx)
 	if err != nil {
 		return err
@@ -90,19 +90,19 @@ func (e *exchange) connect(context.Context, string, string) (net.Conn, error) {
 func withExchange(t *testing.T, f func(t *testing.T, e *exchange, a *connpool.Account, write func() error)) {
 	synctest.Test(t, func(t *testing.T) {
 		e := new(exchange)
-		o := connpool.DefaultOptions(&conn.Dialer{Addr: "mail.example.org:143", Security: conn.Plain,
-			Limits: conn.DefaultLimits(), Timeouts: conn.DefaultTimeouts(), Connect: e.connect})
+		o := connpool.DefaultOptions(&imapclient.Dialer{Addr: "mail.example.org:143", Security: imapclient.Plain,
+			Limits: imapclient.DefaultLimits(), Timeouts: imapclient.DefaultTimeouts(), Connect: e.connect})
 		o.CheckAfter, o.IdleTime = 24*time.Hour, 0
 		s := connpool.New(o)
 		defer s.Close()
-		login := connpool.Login{Auth: conn.Renewing("ada", e)}
+		login := connpool.Login{Auth: imapclient.Renewing("ada", e)}
 		a, err := s.Login(t.Context(), "ada", login)
 		if err != nil {
 			t.Fatal(err)
 		}
 		a.CredentialOf(login).Hold(e)
 		f(t, e, a, func() error {
-			return a.Run(t.Context(), connpool.Want{}, false, func(c *conn.Conn) error { return c.Do(t.Context(), &conn.Create{Mailbox: "x"}) })
+			return a.Run(t.Context(), connpool.Want{}, false, func(c *imapclient.Conn) error { return c.Do(t.Context(), &imapclient.Create{Mailbox: "x"}) })
 		})
 	})
 }

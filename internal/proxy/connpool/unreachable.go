@@ -7,9 +7,9 @@ import (
 	"time"
 
 	"github.com/starling-mail/starling/internal/base/optional"
-	"github.com/starling-mail/starling/internal/base/shortage"
+	"github.com/starling-mail/starling/internal/network/shortage"
 	"github.com/starling-mail/starling/internal/proxy/connpool/scheduler"
-	"github.com/starling-mail/starling/mailstore/upstream/conn"
+	"github.com/starling-mail/starling/internal/proxy/imapclient"
 )
 
 // This file tells a server that cannot be connected to from one that is full, slow or throttling. Its
@@ -29,7 +29,7 @@ func (s *Server) noteConnect(ctx context.Context, err error) error {
 	if ctx.Err() != nil || shortage.Is(err) {
 		return err
 	}
-	_, broken := errors.AsType[*conn.NetworkError](err)
+	_, broken := errors.AsType[*imapclient.NetworkError](err)
 	s.cannotConnect.Store(broken)
 	if broken {
 		return connectError{err}
@@ -82,7 +82,7 @@ func (s *Server) tryTCP(ctx context.Context) error {
 		socket.Close()
 		return nil
 	}
-	err = &conn.NetworkError{Op: "dial", Err: err}
+	err = &imapclient.NetworkError{Op: "dial", Err: err}
 	s.failed.Add(1)
 	if dialer.Observe != nil {
 		dialer.Observe(dialer.Addr).Connected(err)

@@ -9,18 +9,18 @@ import (
 	"testing"
 	"time"
 
-	"github.com/starling-mail/starling/imapserver/imaptest"
 	"github.com/starling-mail/starling/internal/base/optional"
-	"github.com/starling-mail/starling/internal/proxy/addresses"
 	"github.com/starling-mail/starling/internal/proxy/connpool"
-	"github.com/starling-mail/starling/mailstore/upstream/conn"
+	"github.com/starling-mail/starling/internal/proxy/deadaddresses"
+	"github.com/starling-mail/starling/internal/proxy/imapclient"
+	"github.com/starling-mail/starling/internal/testsupport/imaptest"
 )
 
 // failingWith makes a backend that is down fail with the error of a system call.
 func failingWith(errno syscall.Errno) func(*connpool.Options) {
 	return func(o *connpool.Options) {
 		connect := o.Dialer.Connect
-		o.Dialer.Addresses = new(addresses.Addresses)
+		o.Dialer.Addresses = new(deadaddresses.Addresses)
 		o.Dialer.Connect = func(ctx context.Context, network, address string) (net.Conn, error) {
 			nc, err := connect(ctx, network, address)
 			if err != nil {
@@ -131,7 +131,7 @@ func TestPostLoginRefusalOfConnectedClient(t *testing.T) {
 		first := c.lease()
 		impatient, cancel := context.WithTimeout(c.ctx, 100*time.Millisecond)
 		defer cancel()
-		_ = c.session().Run(impatient, connpool.Want{Fresh: true}, func(*conn.Conn) error { return nil })
+		_ = c.session().Run(impatient, connpool.Want{Fresh: true}, func(*imapclient.Conn) error { return nil })
 		turnsAway = false
 		began := time.Now()
 		c.expectOn(connpool.Want{Fresh: true}, "toor")

@@ -5,10 +5,10 @@ import (
 
 	"github.com/emersion/go-imap/v2"
 
-	"github.com/starling-mail/starling/imapserver/wire"
 	"github.com/starling-mail/starling/internal/base/optional"
+	"github.com/starling-mail/starling/internal/format/imapwire"
+	"github.com/starling-mail/starling/internal/mailstore"
 	"github.com/starling-mail/starling/mailbox"
-	"github.com/starling-mail/starling/mailstore"
 )
 
 // MailboxesOf binds remote to a credential, which may be nil. It adds a fallback for each method that
@@ -200,14 +200,14 @@ func (a *adapter) Alerts(cursor uint32) (texts []string, next uint32) {
 	return nil, cursor
 }
 
-func (a *adapter) FetchAcross(ctx context.Context, box mailbox.ID, uids, gaps imap.UIDSet, items *wire.FetchItems) mailstore.Relayed {
+func (a *adapter) FetchAcross(ctx context.Context, box mailbox.ID, uids, gaps imap.UIDSet, items *imapwire.FetchItems) mailstore.Relayed {
 	if store, ok := a.Relay.(SpanFetcher); ok {
 		return store.FetchAcross(ctx, box, uids, gaps, items)
 	}
 	return a.Fetch(ctx, box, uids, items)
 }
 
-func (a *adapter) Sort(ctx context.Context, box mailbox.ID, uids imap.UIDSet, criteria []wire.SortCriterion) []imap.UID {
+func (a *adapter) Sort(ctx context.Context, box mailbox.ID, uids imap.UIDSet, criteria []imapwire.SortCriterion) []imap.UID {
 	if store, ok := a.Relay.(Sorter); ok {
 		return store.Sort(ctx, box, uids, criteria)
 	}

@@ -9,9 +9,9 @@ import (
 
 	"github.com/emersion/go-imap/v2"
 
-	"github.com/starling-mail/starling/imapserver/wire"
+	"github.com/starling-mail/starling/internal/format/imapwire"
+	"github.com/starling-mail/starling/internal/mailstore"
 	"github.com/starling-mail/starling/mailbox"
-	"github.com/starling-mail/starling/mailstore"
 )
 
 // basic is a store without optional methods. It knows only INBOX.
@@ -25,7 +25,7 @@ func (basic) Names(context.Context) ([]mailstore.Info, error) {
 	return []mailstore.Info{{Name: "INBOX"}}, nil
 }
 
-func (basic) Fetch(_ context.Context, _ mailbox.ID, uids imap.UIDSet, _ *wire.FetchItems) mailstore.Relayed {
+func (basic) Fetch(_ context.Context, _ mailbox.ID, uids imap.UIDSet, _ *imapwire.FetchItems) mailstore.Relayed {
 	return answer{uids: uids}
 }
 
@@ -77,11 +77,11 @@ func (full) NamesWithPrefix(_ context.Context, prefix string) ([]mailstore.Info,
 	return []mailstore.Info{{Name: prefix}}, nil
 }
 
-func (full) FetchAcross(_ context.Context, _ mailbox.ID, uids, gaps imap.UIDSet, _ *wire.FetchItems) mailstore.Relayed {
+func (full) FetchAcross(_ context.Context, _ mailbox.ID, uids, gaps imap.UIDSet, _ *imapwire.FetchItems) mailstore.Relayed {
 	return answer{uids: uids, gaps: gaps}
 }
 
-func (full) Sort(context.Context, mailbox.ID, imap.UIDSet, []wire.SortCriterion) []imap.UID {
+func (full) Sort(context.Context, mailbox.ID, imap.UIDSet, []imapwire.SortCriterion) []imap.UID {
 	return []imap.UID{3, 1}
 }
 

@@ -5,9 +5,9 @@ import (
 
 	"github.com/emersion/go-imap/v2"
 
-	"github.com/starling-mail/starling/imapserver/wire"
+	"github.com/starling-mail/starling/internal/format/imapwire"
+	"github.com/starling-mail/starling/internal/mailstore"
 	"github.com/starling-mail/starling/mailbox"
-	"github.com/starling-mail/starling/mailstore"
 )
 
 // A Batcher sends several commands of one client to the backend in one round trip
@@ -65,7 +65,7 @@ type PassedAnswer struct {
 // A FetchRequest has the arguments of SpanFetcher.FetchAcross.
 type FetchRequest struct {
 	UIDs, Gaps imap.UIDSet
-	Items      *wire.FetchItems
+	Items      *imapwire.FetchItems
 }
 
 // A StoreRequest changes the flags of messages.

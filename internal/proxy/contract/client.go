@@ -3,7 +3,7 @@ package contract
 import (
 	"github.com/emersion/go-imap/v2"
 
-	"github.com/starling-mail/starling/mailstore"
+	"github.com/starling-mail/starling/internal/mailstore"
 )
 
 // A Client is a mailbox.CredentialHolder that was offered capabilities. Package imapserver implements it for

@@ -6,9 +6,9 @@ import (
 
 	"github.com/emersion/go-imap/v2"
 
-	"github.com/starling-mail/starling/imapserver/wire"
+	"github.com/starling-mail/starling/internal/format/imapwire"
+	"github.com/starling-mail/starling/internal/mailstore"
 	"github.com/starling-mail/starling/mailbox"
-	"github.com/starling-mail/starling/mailstore"
 )
 
 // Mailboxes are the mailboxes of an account, as one credential sees them. Any goroutine may call the
@@ -153,13 +153,13 @@ type DelimiterReporter interface {
 // A SpanFetcher can send a client's ranges of UIDs to the backend undivided.
 type SpanFetcher interface {
 	// FetchAcross is mailstore.Relay.Fetch, but its UID FETCH may include gaps: UIDs without messages.
-	FetchAcross(ctx context.Context, box mailbox.ID, uids, gaps imap.UIDSet, items *wire.FetchItems) mailstore.Relayed
+	FetchAcross(ctx context.Context, box mailbox.ID, uids, gaps imap.UIDSet, items *imapwire.FetchItems) mailstore.Relayed
 }
 
 // A Sorter sends UID SORT to the backend.
 type Sorter interface {
 	// Sort returns all of uids in the order of the criteria. A nil result leaves the work to the caller.
-	Sort(ctx context.Context, box mailbox.ID, uids imap.UIDSet, criteria []wire.SortCriterion) []imap.UID
+	Sort(ctx context.Context, box mailbox.ID, uids imap.UIDSet, criteria []imapwire.SortCriterion) []imap.UID
 }
 
 // A Threader sends UID THREAD to the backend.

@@ -7,7 +7,7 @@
 //	Traits.Relay    Messages    reads, sorts and threads messages; FETCH gets an Answer
 //	Traits.Passer   Passer      runs other commands, and watches mailboxes for NOTIFY
 //
-// Package mailstore/upstream implements all methods, and the compiler checks that. The store of another
+// Package internal/proxy/upstream implements all methods, and the compiler checks that. The store of another
 // program may lack some: adapter.go has the fallback of each.
 //
 // # SELECT
@@ -22,7 +22,7 @@
 //     uses the answer of step 3, or sends the SELECT now.
 //  5. FirstUnseen and Answer return UNSEEN, PERMANENTFLAGS and READ-ONLY from the backend's answer.
 //
-// The first questions about the messages go with the command (mailstore/upstream/opening.go and
+// The first questions about the messages go with the command (internal/proxy/upstream/opening.go and
 // mirroropening.go). For a mailbox that is new to the node, a backend with QRESYNC gets:
 //
 //	SELECT "INBOX"

@@ -4,7 +4,7 @@ import (
 	"errors"
 	"slices"
 
-	"github.com/starling-mail/starling/internal/diagnosis/lmtpreply"
+	"github.com/starling-mail/starling/internal/lmtp/lmtpreply"
 	"github.com/starling-mail/starling/internal/proxy/health"
 )
 

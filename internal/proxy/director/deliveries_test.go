@@ -9,7 +9,7 @@ import (
 	"time"
 
 	"github.com/starling-mail/starling/e2e/testhost"
-	"github.com/starling-mail/starling/internal/base/ending"
+	"github.com/starling-mail/starling/internal/frontend/ending"
 	"github.com/starling-mail/starling/internal/proxy/health"
 )
 

@@ -6,7 +6,7 @@ import (
 	"errors"
 	"time"
 
-	"github.com/starling-mail/starling/internal/peers/nodemsg"
+	"github.com/starling-mail/starling/internal/format/nodemsg"
 )
 
 // A question asks a voter about one user. The user and the server are hashes, see hashOf.

@@ -4,7 +4,7 @@ import (
 	"slices"
 	"time"
 
-	"github.com/starling-mail/starling/internal/base/ending"
+	"github.com/starling-mail/starling/internal/frontend/ending"
 )
 
 // A drain goes only as fast as the servers can follow. Otherwise its users would wait in the node's queue of

@@ -6,8 +6,8 @@ import (
 	"strings"
 	"time"
 
-	"github.com/starling-mail/starling/internal/diagnosis/callout"
-	"github.com/starling-mail/starling/internal/peers/nodemsg"
+	"github.com/starling-mail/starling/internal/format/nodemsg"
+	"github.com/starling-mail/starling/internal/telemetry/callout"
 )
 
 // refusing begins the key of the decision about the LMTP server with an address. Nodes make this decision

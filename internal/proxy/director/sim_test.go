@@ -16,7 +16,7 @@ import (
 	"time"
 
 	"github.com/starling-mail/starling/e2e/testhost"
-	"github.com/starling-mail/starling/internal/base/ending"
+	"github.com/starling-mail/starling/internal/frontend/ending"
 )
 
 var moreSeeds = flag.Uint64("seeds", 0, "number of seeds for TestNeverTwoServers")

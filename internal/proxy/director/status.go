@@ -11,7 +11,7 @@ import (
 
 	"github.com/starling-mail/starling/internal/base/display"
 	"github.com/starling-mail/starling/internal/base/pause"
-	"github.com/starling-mail/starling/internal/peers/nodemsg"
+	"github.com/starling-mail/starling/internal/format/nodemsg"
 	"github.com/starling-mail/starling/internal/proxy/health"
 )
 

@@ -7,7 +7,7 @@ import (
 	"time"
 
 	"github.com/starling-mail/starling/internal/base/backoff"
-	"github.com/starling-mail/starling/internal/diagnosis/stage"
+	"github.com/starling-mail/starling/internal/telemetry/clientstage"
 )
 
 const (
@@ -22,7 +22,7 @@ const (
 	firstOpen = 15 * time.Second
 	maxOpen   = 2 * time.Minute
 	// forgetAfter is the age at which a failure says nothing about the present.
-	forgetAfter = stage.OutageLife
+	forgetAfter = clientstage.OutageLife
 )
 
 // A breaker is the circuit breaker for the logins, commands or deliveries of one service.

@@ -6,7 +6,7 @@ import (
 	"time"
 
 	"github.com/starling-mail/starling/internal/base/backoff"
-	"github.com/starling-mail/starling/internal/base/ending"
+	"github.com/starling-mail/starling/internal/frontend/ending"
 )
 
 // This file limits the deliveries that hang at a pool's server. Each occupies a connection of the MTA, and

@@ -7,7 +7,7 @@ import (
 	"testing/synctest"
 	"time"
 
-	"github.com/starling-mail/starling/internal/base/ending"
+	"github.com/starling-mail/starling/internal/frontend/ending"
 )
 
 func TestHangingDeliveries(t *testing.T) {

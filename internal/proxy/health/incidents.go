@@ -6,7 +6,7 @@ import (
 	"slices"
 	"time"
 
-	"github.com/starling-mail/starling/internal/diagnosis/stage"
+	"github.com/starling-mail/starling/internal/telemetry/clientstage"
 )
 
 // An Incident is a failure that is normal for a single account, but shows a broken server if it hits
@@ -32,7 +32,7 @@ var incidentRules = map[Incident]incidentRule{
 	PasswordRefused: {minAccounts: minAccounts, endedBy: PasswordLogin},
 	DownloadBroken:  {minAccounts: minAccounts, endedBy: Download, avoidFor: maxOpen},
 	InboxReplaced:   {minAccounts: minAccounts, endedBy: KeepInbox, avoidFor: forgetAfter},
-	QuotaExceeded:   {minAccounts: stage.MinQuotaOutage, endedBy: Operation(LMTP)},
+	QuotaExceeded:   {minAccounts: clientstage.MinQuotaOutage, endedBy: Operation(LMTP)},
 }
 
 // Report records an incident of an account.

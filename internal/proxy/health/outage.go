@@ -4,7 +4,7 @@ import (
 	"fmt"
 	"time"
 
-	"github.com/starling-mail/starling/internal/diagnosis/callout"
+	"github.com/starling-mail/starling/internal/telemetry/callout"
 )
 
 // This file takes the results that concern a server directly, whichever accounts have failed.

@@ -5,7 +5,7 @@ import (
 	"slices"
 	"time"
 
-	"github.com/starling-mail/starling/internal/base/ending"
+	"github.com/starling-mail/starling/internal/frontend/ending"
 )
 
 // This file follows the logins and deliveries that wait for a pool's server. With a hanging mount, they

@@ -5,7 +5,7 @@ import (
 	"time"
 
 	"github.com/starling-mail/starling/internal/base/lru"
-	"github.com/starling-mail/starling/internal/base/shortage"
+	"github.com/starling-mail/starling/internal/network/shortage"
 )
 
 const (

@@ -7,7 +7,7 @@ import (
 	"testing/synctest"
 	"time"
 
-	"github.com/starling-mail/starling/internal/diagnosis/callout"
+	"github.com/starling-mail/starling/internal/telemetry/callout"
 )
 
 // consult lets a node learn from another one.

@@ -7,7 +7,7 @@ import (
 	"sync"
 	"time"
 
-	"github.com/starling-mail/starling/latency"
+	"github.com/starling-mail/starling/internal/telemetry/latency"
 )
 
 // This file keeps evidence that only operators see. It never moves users.

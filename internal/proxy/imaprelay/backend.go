@@ -3,7 +3,7 @@ package imaprelay
 import (
 	"net"
 
-	"github.com/starling-mail/starling/internal/base/nonblock"
+	"github.com/starling-mail/starling/internal/network/nonblock"
 	"github.com/starling-mail/starling/mailbox"
 )
 

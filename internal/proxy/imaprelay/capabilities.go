@@ -4,7 +4,7 @@ import (
 	"slices"
 	"strings"
 
-	"github.com/starling-mail/starling/internal/base/capability"
+	"github.com/starling-mail/starling/internal/format/capability"
 )
 
 // Each of these is a capability and its command.

@@ -8,7 +8,7 @@ import (
 const (
 	// maxPending limits the commands in progress. Further ones wait.
 	maxPending = 256
-	// maxTag is the size of the longest tag, as in package wire.
+	// maxTag is the size of the longest tag, as in package imapwire.
 	maxTag = 256
 	// maxCommandName is the number of bytes of a command's name that count.
 	maxCommandName = 64

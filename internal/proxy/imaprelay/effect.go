@@ -3,7 +3,7 @@ package imaprelay
 import (
 	"bytes"
 
-	"github.com/starling-mail/starling/imapserver/wire"
+	"github.com/starling-mail/starling/internal/format/imapwire"
 	"github.com/starling-mail/starling/mailbox"
 )
 
@@ -206,7 +206,7 @@ func isSeparator(r rune) bool { return r == ' ' || r == '(' || r == ')' }
 // mailboxName returns the name of the command's mailbox in the same form for all clients. Some send
 // UTF-8, and others modified UTF-7.
 func (e *effect) mailboxName() string {
-	name, isUTF7 := wire.DecodeUTF7(e.mailbox)
+	name, isUTF7 := imapwire.DecodeUTF7(e.mailbox)
 	if !isUTF7 {
 		name = e.mailbox
 	}

@@ -5,7 +5,7 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/starling-mail/starling/internal/base/capability"
+	"github.com/starling-mail/starling/internal/format/capability"
 )
 
 // TestLastStep checks the output, the notes and the state after the last step of a script.

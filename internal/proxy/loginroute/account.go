@@ -12,8 +12,8 @@ import (
 	"strings"
 
 	"github.com/starling-mail/starling/internal/proxy/connpool"
+	"github.com/starling-mail/starling/internal/proxy/imapclient"
 	"github.com/starling-mail/starling/mailbox"
-	"github.com/starling-mail/starling/mailstore/upstream/conn"
 )
 
 // The mechanisms with which a client can show a token.
@@ -51,7 +51,7 @@ type Rules struct {
 	// empty, names have no parts.
 	MasterSeparator string
 	// Master returns the master user's credentials for a name on the server. It may be nil.
-	Master func(loginName string) conn.Auth
+	Master func(loginName string) imapclient.Auth
 }
 
 // An Account is the mail that a login opens.
@@ -73,12 +73,12 @@ type Account struct {
 	ServerUser string // the name on the server, in place of Owner
 	Verified   bool   // the lookup has verified the client's password
 	// LookupAuth returns the lookup's credentials for a name on the server. It may be nil.
-	LookupAuth func(loginName string) conn.Auth
+	LookupAuth func(loginName string) imapclient.Auth
 
 	// Complete sets these fields.
-	LoginName string     // with which connections log in
-	Own       conn.Auth  // the client's credentials, with the name on the server
-	Master    *conn.Auth // opens the account without the client's credentials; may be nil
+	LoginName string           // with which connections log in
+	Own       imapclient.Auth  // the client's credentials, with the name on the server
+	Master    *imapclient.Auth // opens the account without the client's credentials; may be nil
 }
 
 // Begin returns the account that a client asks for. The error is ErrInvalid, or of kind NoPerm if
@@ -125,9 +125,9 @@ func (a *Account) Complete() error {
 	case a.client.Mechanism != "":
 		a.Own = Token(a.LoginName, a.client.Mechanism, a.client.Token)
 	case a.Acting:
-		a.Own = conn.SASLPlain(a.LoginName, self, a.client.Password)
+		a.Own = imapclient.SASLPlain(a.LoginName, self, a.client.Password)
 	default:
-		a.Own = conn.Password(a.LoginName, a.client.Password)
+		a.Own = imapclient.Password(a.LoginName, a.client.Password)
 	}
 	switch {
 	case a.LookupAuth != nil:
@@ -158,11 +158,11 @@ func (r Rules) ServerName(name string) string {
 }
 
 // Token returns the credentials for a login with a client's token.
-func Token(name, mechanism, token string) conn.Auth {
+func Token(name, mechanism, token string) imapclient.Auth {
 	if mechanism == xoauth2 {
-		return conn.XOAuth2(name, token)
+		return imapclient.XOAuth2(name, token)
 	}
-	return conn.OAuthBearer(name, "", 0, token)
+	return imapclient.OAuthBearer(name, "", 0, token)
 }
 
 // CutMaster splits a name such as bob*admin, with which a master user logs in, into bob and *admin.

@@ -6,8 +6,8 @@ import (
 	"slices"
 	"testing"
 
+	"github.com/starling-mail/starling/internal/proxy/imapclient"
 	"github.com/starling-mail/starling/mailbox"
-	"github.com/starling-mail/starling/mailstore/upstream/conn"
 )
 
 func resolve(r Rules, c Client, lookUp func(*Account)) (*Account, error) {
@@ -62,10 +62,10 @@ func TestInvalidLogins(t *testing.T) {
 // TestVerifiedByLookup: the lookup's word replaces the server's only for the user's own password,
 // and only if there are other credentials for the server.
 func TestVerifiedByLookup(t *testing.T) {
-	fromLookup := func(name string) conn.Auth { return conn.Password(name, "shared") }
+	fromLookup := func(name string) imapclient.Auth { return imapclient.Password(name, "shared") }
 	for what, c := range map[string]struct {
 		identity string
-		auth     func(string) conn.Auth
+		auth     func(string) imapclient.Auth
 		want     bool
 	}{
 		"own password":   {"", fromLookup, true},

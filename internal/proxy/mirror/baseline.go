@@ -6,9 +6,9 @@ import (
 
 	"github.com/emersion/go-imap/v2"
 
+	"github.com/starling-mail/starling/internal/format/uidset"
+	"github.com/starling-mail/starling/internal/proxy/imapclient"
 	"github.com/starling-mail/starling/mailbox"
-	"github.com/starling-mail/starling/mailbox/uidset"
-	"github.com/starling-mail/starling/mailstore/upstream/conn"
 )
 
 const (
@@ -90,7 +90,7 @@ func (b *Baseline) CopyTo(list *List, uids imap.UIDSet) {
 }
 
 // SearchedFlags returns all flags that a message of the selected mailbox may have, or have had.
-func (b *Baseline) SearchedFlags(s *conn.Select) []imap.Flag {
+func (b *Baseline) SearchedFlags(s *imapclient.Select) []imap.Flag {
 	all := mailbox.Flags{System: mailbox.Seen | mailbox.Answered | mailbox.Flagged | mailbox.Deleted | mailbox.Draft}
 	all = all.Union(mailbox.NewFlags(s.Flags...))
 	for _, f := range b.flags {
@@ -103,12 +103,12 @@ func (b *Baseline) SearchedFlags(s *conn.Select) []imap.Flag {
 }
 
 // Expected returns the answer to SELECT, as far as Suits and SearchedFlags need it, if nothing has changed.
-func (b *Baseline) Expected() *conn.Select {
-	return &conn.Select{UIDValidity: b.UIDValidity, HighestModSeq: b.ModSeq, Flags: b.Defined.List()}
+func (b *Baseline) Expected() *imapclient.Select {
+	return &imapclient.Select{UIDValidity: b.UIDValidity, HighestModSeq: b.ModSeq, Flags: b.Defined.List()}
 }
 
 // Suits reports whether the server can tell the differences between b and the selected mailbox.
-func (b *Baseline) Suits(s *conn.Select) bool {
+func (b *Baseline) Suits(s *imapclient.Select) bool {
 	switch {
 	case time.Since(b.Fetched) > MaxBaselineAge, s.HighestModSeq < b.ModSeq, s.UIDValidity != b.UIDValidity:
 		return false

@@ -3,7 +3,7 @@ package mirror
 import (
 	"github.com/emersion/go-imap/v2"
 
-	"github.com/starling-mail/starling/mailstore/upstream/conn"
+	"github.com/starling-mail/starling/internal/proxy/imapclient"
 )
 
 // A server with a damaged mailbox may count messages that FETCH does not list. They leave gaps in a List.
@@ -34,16 +34,16 @@ func (s *List) highestNumber() uint32 {
 
 // FillGaps puts rows into the gaps, in order. The remaining gaps become phantoms. The error is
 // ErrContradiction if the UIDs would not ascend.
-func (s *List) FillGaps(found []conn.Row) error {
+func (s *List) FillGaps(found []imapclient.Row) error {
 	n := s.n
 	exists := s.highestNumber()
 	early := s.early
 	s.early = nil
 	s.exists = n
 	for num := uint64(n) + 1; num <= uint64(exists); num++ {
-		var row conn.Row
+		var row imapclient.Row
 		if e, ok := early[uint32(num)]; ok {
-			row = conn.Row{UID: e.uid, Flags: s.flags.list[e.flagSet]}
+			row = imapclient.Row{UID: e.uid, Flags: s.flags.list[e.flagSet]}
 		} else if len(found) > 0 {
 			row, found = found[0], found[1:]
 		} else {

@@ -3,8 +3,8 @@ package mirror
 import (
 	"github.com/emersion/go-imap/v2"
 
+	"github.com/starling-mail/starling/internal/format/uidset"
 	"github.com/starling-mail/starling/mailbox"
-	"github.com/starling-mail/starling/mailbox/uidset"
 )
 
 // A Grouping groups messages by their flags, for a mailbox.Change.

@@ -9,9 +9,9 @@ import (
 
 	"github.com/emersion/go-imap/v2"
 
+	"github.com/starling-mail/starling/internal/format/uidset"
+	"github.com/starling-mail/starling/internal/proxy/imapclient"
 	"github.com/starling-mail/starling/mailbox"
-	"github.com/starling-mail/starling/mailbox/uidset"
-	"github.com/starling-mail/starling/mailstore/upstream/conn"
 )
 
 // ErrContradiction means that the server's sequence numbers contradict its earlier responses, so
@@ -269,9 +269,9 @@ func (s *List) within(ranges ...imap.UIDRange) iter.Seq[listedMessage] {
 // Update applies an unsolicited response, and calls the function gone for each removed message.
 // After ErrContradiction the mailbox must be listed again, because the server's sequence numbers
 // cannot be understood any more.
-func (s *List) Update(u *conn.Update, gone func(imap.UID)) error {
+func (s *List) Update(u *imapclient.Update, gone func(imap.UID)) error {
 	switch u.Kind {
-	case conn.Exists:
+	case imapclient.Exists:
 		// Only an expunge lowers the count (RFC 9051 §7.4.1). A phantom at the end may have become a
 		// message.
 		phantoms := uint32(len(s.phantoms))
@@ -279,7 +279,7 @@ func (s *List) Update(u *conn.Update, gone func(imap.UID)) error {
 			return ErrContradiction
 		}
 		s.exists, s.shifted = u.Num-phantoms, s.shifted || u.Num-phantoms != s.exists
-	case conn.Expunged:
+	case imapclient.Expunged:
 		s.early, s.shifted = nil, true
 		switch {
 		case u.Num == 0 || u.Num > s.exists || len(s.phantoms) > 0:
@@ -289,14 +289,14 @@ func (s *List) Update(u *conn.Update, gone func(imap.UID)) error {
 		default:
 			gone(s.remove(s.at(u.Num)))
 		}
-	case conn.Vanished:
+	case imapclient.Vanished:
 		s.early = nil
 		s.shifted = true
 		if u.Truncated || len(s.phantoms) > 0 {
 			return ErrContradiction
 		}
 		return s.vanished(u.UIDs, gone)
-	case conn.Fetched:
+	case imapclient.Fetched:
 		return s.fetched(&u.Row)
 	}
 	return nil
@@ -333,7 +333,7 @@ func (s *List) number(theirs uint32) uint32 {
 func (s *List) isNext(theirs uint32) bool { return s.n < s.exists && s.number(theirs) == s.n+1 }
 
 // fetched applies the flags of a FETCH response.
-func (s *List) fetched(r *conn.Row) error {
+func (s *List) fetched(r *imapclient.Row) error {
 	num := s.number(r.Num)
 	switch {
 	case num == 0:
@@ -357,7 +357,7 @@ func (s *List) fetched(r *conn.Row) error {
 // AddRow handles a row of a listing that begins after the last known message. It applies new flags
 // of known messages, and appends the others as soon as all before them are known. Rows may come in
 // any order. If one is missing, its message was probably expunged.
-func (s *List) AddRow(r *conn.Row) error {
+func (s *List) AddRow(r *imapclient.Row) error {
 	num := s.number(r.Num)
 	switch {
 	case r.Num == 0: // it leaves a gap, see FillGaps

@@ -14,11 +14,11 @@ import (
 
 	"github.com/emersion/go-imap/v2"
 
+	"github.com/starling-mail/starling/internal/format/uidset"
+	"github.com/starling-mail/starling/internal/mailstore"
+	"github.com/starling-mail/starling/internal/mailstore/semantics"
+	"github.com/starling-mail/starling/internal/proxy/imapclient"
 	"github.com/starling-mail/starling/mailbox"
-	"github.com/starling-mail/starling/mailbox/uidset"
-	"github.com/starling-mail/starling/mailstore"
-	"github.com/starling-mail/starling/mailstore/rules"
-	"github.com/starling-mail/starling/mailstore/upstream/conn"
 )
 
 // ErrBackwards means that the mailbox was probably restored from a backup.
@@ -106,14 +106,14 @@ func (m *Mirror) UIDNext() imap.UID {
 
 // Update applies an unsolicited response. The result news reports whether there are changes to
 // commit, or new messages to fetch.
-func (m *Mirror) Update(u *conn.Update) (news bool, err error) {
+func (m *Mirror) Update(u *imapclient.Update) (news bool, err error) {
 	m.mu.Lock()
 	defer m.mu.Unlock()
-	if u.Kind == conn.Fetched && m.messages.isNext(u.Row.Num) {
+	if u.Kind == imapclient.Fetched && m.messages.isNext(u.Row.Num) {
 		return true, m.messages.AddRow(&u.Row)
 	}
 	err = m.messages.Update(u, m.expunged)
-	if err == nil && u.Kind == conn.Fetched && m.o.HasLabels {
+	if err == nil && u.Kind == imapclient.Fetched && m.o.HasLabels {
 		m.markChanged(u.Row.Num)
 	}
 	return m.messages.exists > m.messages.n || m.dirty(), err
@@ -131,7 +131,7 @@ func (m *Mirror) markChanged(num uint32) {
 }
 
 // AddRow handles a row of a listing, like List.AddRow.
-func (m *Mirror) AddRow(r *conn.Row) error {
+func (m *Mirror) AddRow(r *imapclient.Row) error {
 	m.mu.Lock()
 	defer m.mu.Unlock()
 	return m.messages.AddRow(r)
@@ -435,7 +435,7 @@ func (m *Mirror) Shows(uids imap.UIDSet, u mailstore.FlagUpdate) bool {
 	defer m.mu.Unlock()
 	for e := range m.messages.within(uids...) {
 		flags := m.messages.flags.list[e.flagSet&^changed]
-		if e.flagSet&changed != 0 || rules.Apply(flags, u.Op, u.Flags) != flags {
+		if e.flagSet&changed != 0 || semantics.Apply(flags, u.Op, u.Flags) != flags {
 			return false
 		}
 	}
@@ -443,10 +443,10 @@ func (m *Mirror) Shows(uids imap.UIDSet, u mailstore.FlagUpdate) bool {
 }
 
 // Lacks reports whether the mailbox was listed, and the server's STATUS shows another state.
-func (m *Mirror) Lacks(st *conn.StatusData) bool {
+func (m *Mirror) Lacks(st *imapclient.StatusData) bool {
 	m.mu.Lock()
 	defer m.mu.Unlock()
 	c := m.serverCounts()
-	otherFlags := st.Has&conn.StatusUnseen != 0 && c.Unseen != st.Unseen
+	otherFlags := st.Has&imapclient.StatusUnseen != 0 && c.Unseen != st.Unseen
 	return m.modseq > 0 && (c.Messages != st.Messages || otherFlags || st.UIDNext > c.UIDNext)
 }

@@ -9,10 +9,10 @@ import (
 	"github.com/emersion/go-imap/v2"
 	"pgregory.net/rapid"
 
+	"github.com/starling-mail/starling/internal/mailstore"
+	"github.com/starling-mail/starling/internal/proxy/imapclient"
 	"github.com/starling-mail/starling/internal/proxy/mirror/mirrortest"
 	"github.com/starling-mail/starling/mailbox"
-	"github.com/starling-mail/starling/mailstore"
-	"github.com/starling-mail/starling/mailstore/upstream/conn"
 )
 
 // TestMirrorProperty runs random histories. The server reports changes in order, but late, even
@@ -118,7 +118,7 @@ func filled(n, gap int) *Mirror {
 	m := New(Options{UIDValidity: 1, Start: 1})
 	m.messages.exists = uint32(n)
 	for i := range n {
-		_ = m.AddRow(&conn.Row{Num: uint32(i + 1), UID: imap.UID(i*gap + 1), HasFlags: true, Flags: mirrortest.Flags[i%len(mirrortest.Flags)]})
+		_ = m.AddRow(&imapclient.Row{Num: uint32(i + 1), UID: imap.UID(i*gap + 1), HasFlags: true, Flags: mirrortest.Flags[i%len(mirrortest.Flags)]})
 	}
 	m.Commit()
 	return m
@@ -130,7 +130,7 @@ func TestMirrorLog(t *testing.T) {
 	m := filled(3*maxChangeRanges, 2)
 	flag := func(from, to, step int, f mailbox.Flags) *mailbox.Change {
 		for i := from; i < to; i += step {
-			if _, err := m.Update(&conn.Update{Kind: conn.Fetched, Row: conn.Row{Num: uint32(i + 1), HasFlags: true, Flags: f}}); err != nil {
+			if _, err := m.Update(&imapclient.Update{Kind: imapclient.Fetched, Row: imapclient.Row{Num: uint32(i + 1), HasFlags: true, Flags: f}}); err != nil {
 				t.Fatal(err)
 			}
 		}
@@ -171,15 +171,15 @@ func TestMirrorLog(t *testing.T) {
 // TestMirrorNonsense checks that responses contradicting the known state are noticed.
 func TestMirrorNonsense(t *testing.T) {
 	uids := func(from, to imap.UID) imap.UIDSet { return imap.UIDSet{{Start: from, Stop: to}} }
-	for _, u := range []conn.Update{
-		{Kind: conn.Expunged, Num: 0},
-		{Kind: conn.Expunged, Num: 11},
-		{Kind: conn.Exists, Num: 9},
-		{Kind: conn.Fetched, Row: conn.Row{Num: 0}},
-		{Kind: conn.Fetched, Row: conn.Row{Num: 3, UID: 9, HasFlags: true}},
-		{Kind: conn.Vanished, UIDs: uids(20, 20)},
-		{Kind: conn.Vanished, UIDs: uids(10, 1<<32-1)},
-		{Kind: conn.Vanished, UIDs: uids(3, 3), Truncated: true},
+	for _, u := range []imapclient.Update{
+		{Kind: imapclient.Expunged, Num: 0},
+		{Kind: imapclient.Expunged, Num: 11},
+		{Kind: imapclient.Exists, Num: 9},
+		{Kind: imapclient.Fetched, Row: imapclient.Row{Num: 0}},
+		{Kind: imapclient.Fetched, Row: imapclient.Row{Num: 3, UID: 9, HasFlags: true}},
+		{Kind: imapclient.Vanished, UIDs: uids(20, 20)},
+		{Kind: imapclient.Vanished, UIDs: uids(10, 1<<32-1)},
+		{Kind: imapclient.Vanished, UIDs: uids(3, 3), Truncated: true},
 	} {
 		m := filled(10, 1)
 		if _, err := m.Update(&u); !errors.Is(err, ErrContradiction) {
@@ -188,11 +188,11 @@ func TestMirrorNonsense(t *testing.T) {
 	}
 	// EXPUNGE and VANISHED may also remove a message that was counted, but never listed.
 	m := filled(10, 1)
-	for _, u := range []conn.Update{
-		{Kind: conn.Exists, Num: 12},
-		{Kind: conn.Fetched, Row: conn.Row{Num: 12, HasFlags: true}},
-		{Kind: conn.Expunged, Num: 12},
-		{Kind: conn.Vanished, UIDs: uids(10, 11)},
+	for _, u := range []imapclient.Update{
+		{Kind: imapclient.Exists, Num: 12},
+		{Kind: imapclient.Fetched, Row: imapclient.Row{Num: 12, HasFlags: true}},
+		{Kind: imapclient.Expunged, Num: 12},
+		{Kind: imapclient.Vanished, UIDs: uids(10, 11)},
 	} {
 		if _, err := m.Update(&u); err != nil {
 			t.Errorf("%+v: %v", u, err)
@@ -205,7 +205,7 @@ func TestMirrorNonsense(t *testing.T) {
 	var s List
 	s.exists = 10
 	for i := range 10 {
-		if err := s.AddRow(&conn.Row{Num: uint32(i + 1), UID: imap.UID(i + 1), HasFlags: true}); err != nil {
+		if err := s.AddRow(&imapclient.Row{Num: uint32(i + 1), UID: imap.UID(i + 1), HasFlags: true}); err != nil {
 			t.Fatal(err)
 		}
 	}
@@ -250,7 +250,7 @@ func BenchmarkMirror(b *testing.B) {
 					m = filled(n, 3)
 					b.StartTimer()
 				}
-				if _, err := m.Update(&conn.Update{Kind: conn.Expunged, Num: uint32(i*7919)%m.messages.n + 1}); err != nil || m.Commit() == nil {
+				if _, err := m.Update(&imapclient.Update{Kind: imapclient.Expunged, Num: uint32(i*7919)%m.messages.n + 1}); err != nil || m.Commit() == nil {
 					b.Fatal(err)
 				}
 			}

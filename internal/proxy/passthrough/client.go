@@ -12,10 +12,10 @@ import (
 
 	"github.com/rs/zerolog"
 
-	"github.com/starling-mail/starling/imapserver/stream"
-	"github.com/starling-mail/starling/internal/base/ending"
-	"github.com/starling-mail/starling/internal/diagnosis/tracing"
 	"github.com/starling-mail/starling/internal/frontend"
+	"github.com/starling-mail/starling/internal/frontend/ending"
+	"github.com/starling-mail/starling/internal/network/clientconn"
+	"github.com/starling-mail/starling/internal/telemetry/tracing"
 )
 
 // A client is the connection of one client.
@@ -23,7 +23,7 @@ type client struct {
 	*lineConn
 	srv    *Server
 	o      *ListenerOptions
-	conn   *stream.Conn
+	conn   *clientconn.Conn
 	remote netip.Addr
 
 	// ctx ends when the client must leave. Its cause is the reason.
@@ -55,7 +55,7 @@ var errQuit = errors.New("the client has logged out")
 
 const tooManyFaults frontend.Reason = "too many invalid commands or logins"
 
-func (s *Server) open(conn *stream.Conn, o *ListenerOptions) *client {
+func (s *Server) open(conn *clientconn.Conn, o *ListenerOptions) *client {
 	c := &client{lineConn: newLineConn(conn), srv: s, o: o, conn: conn, remote: frontend.AddressOf(conn)}
 	c.observer = c
 	c.ctx, c.cancel = context.WithCancelCause(context.Background())

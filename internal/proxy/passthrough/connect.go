@@ -9,11 +9,11 @@ import (
 	"net/netip"
 	"strings"
 
-	"github.com/starling-mail/starling/auth"
-	"github.com/starling-mail/starling/imapserver/stream"
-	"github.com/starling-mail/starling/internal/base/ending"
-	"github.com/starling-mail/starling/internal/diagnosis/tracing"
-	"github.com/starling-mail/starling/internal/proxy/fence"
+	"github.com/starling-mail/starling/internal/auth"
+	"github.com/starling-mail/starling/internal/frontend/ending"
+	"github.com/starling-mail/starling/internal/network/clientconn"
+	"github.com/starling-mail/starling/internal/network/fence"
+	"github.com/starling-mail/starling/internal/telemetry/tracing"
 	"github.com/starling-mail/starling/mailbox"
 )
 
@@ -171,7 +171,7 @@ func (t *Target) leaseErr() error {
 // open prepares a new connection for the login of a client at remote, and sets s.features.
 func (s *server) open(service Service, remote netip.Addr) (err error) {
 	if s.SendProxy {
-		if err := stream.WriteProxyHeader(s.socket, remote); err != nil {
+		if err := clientconn.WriteProxyHeader(s.socket, remote); err != nil {
 			return err
 		}
 	}

@@ -13,7 +13,7 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/starling-mail/starling/auth"
+	"github.com/starling-mail/starling/internal/auth"
 )
 
 // TestMechanismOfTheServer: the proxy logs in by a mechanism that the server has.

@@ -12,7 +12,7 @@ import (
 	"strconv"
 	"strings"
 
-	"github.com/starling-mail/starling/auth"
+	"github.com/starling-mail/starling/internal/auth"
 	"github.com/starling-mail/starling/internal/base/optional"
 	"github.com/starling-mail/starling/internal/frontend"
 )

@@ -7,9 +7,9 @@ import (
 	"net"
 	"strconv"
 
-	"github.com/starling-mail/starling/auth"
-	"github.com/starling-mail/starling/internal/diagnosis/stage"
+	"github.com/starling-mail/starling/internal/auth"
 	"github.com/starling-mail/starling/internal/frontend"
+	"github.com/starling-mail/starling/internal/telemetry/clientstage"
 	"github.com/starling-mail/starling/mailbox"
 )
 
@@ -54,7 +54,7 @@ func (c *client) logIn(mechanism string, credentials auth.Credentials) (response
 		t.done()
 		return response{}, frontend.UserFull
 	}
-	pending.End(stage.Result{User: t.User.Name})
+	pending.End(clientstage.Result{User: t.User.Name})
 	c.conn.SetWriteTimeout(c.srv.o.ReaderTimeout)
 	l.succeed(t, mechanism)
 	return l.response, nil

@@ -15,8 +15,8 @@ import (
 
 	"github.com/rs/zerolog"
 
-	"github.com/starling-mail/starling/auth"
-	"github.com/starling-mail/starling/imapserver/stream"
+	"github.com/starling-mail/starling/internal/auth"
+	"github.com/starling-mail/starling/internal/network/clientconn"
 	"github.com/starling-mail/starling/mailbox"
 )
 
@@ -384,7 +384,7 @@ func FuzzClient(f *testing.F) {
 			client.Write(input)
 			client.Close()
 		}()
-		conn, _ := stream.Accept(server, new(stream.Options))
+		conn, _ := clientconn.Accept(server, new(clientconn.Options))
 		s.open(conn, &ListenerOptions{Service: service, Plaintext: func(netip.Addr) bool { return true }}).Serve()
 		server.Close()
 	})

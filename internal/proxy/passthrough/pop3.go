@@ -6,7 +6,7 @@ import (
 	"slices"
 	"strings"
 
-	"github.com/starling-mail/starling/auth"
+	"github.com/starling-mail/starling/internal/auth"
 )
 
 // pop3 is POP3 (RFC 1939, RFC 2449, RFC 5034).

@@ -4,7 +4,7 @@ import (
 	"slices"
 	"strings"
 
-	"github.com/starling-mail/starling/internal/diagnosis/errorlog"
+	"github.com/starling-mail/starling/internal/telemetry/errorlog"
 )
 
 // RefusalsOf returns the latest refused commands of a user, also of clients that have gone. A nil

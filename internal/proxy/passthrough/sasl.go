@@ -4,7 +4,7 @@ import (
 	"errors"
 	"strings"
 
-	"github.com/starling-mail/starling/auth"
+	"github.com/starling-mail/starling/internal/auth"
 	"github.com/starling-mail/starling/internal/frontend"
 	"github.com/starling-mail/starling/mailbox"
 )

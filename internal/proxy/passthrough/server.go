@@ -14,12 +14,12 @@ import (
 
 	"github.com/rs/zerolog"
 
-	"github.com/starling-mail/starling/auth"
-	"github.com/starling-mail/starling/imapserver/stream"
-	"github.com/starling-mail/starling/internal/diagnosis/errorlog"
-	"github.com/starling-mail/starling/internal/diagnosis/tracing"
+	"github.com/starling-mail/starling/internal/auth"
 	"github.com/starling-mail/starling/internal/frontend"
-	"github.com/starling-mail/starling/seldom"
+	"github.com/starling-mail/starling/internal/network/clientconn"
+	"github.com/starling-mail/starling/internal/telemetry/errorlog"
+	"github.com/starling-mail/starling/internal/telemetry/loglimit"
+	"github.com/starling-mail/starling/internal/telemetry/tracing"
 )
 
 // Options configure a Server. All fields must be set, except Greeting, TLS, Frontends, Trace and Log.
@@ -78,7 +78,7 @@ var protocols = map[Service]protocol{POP3: pop3{}, ManageSieve: sieve{}, Submiss
 type Server struct {
 	o        Options
 	frontend *frontend.Frontend
-	lines    seldom.Lines
+	lines    loglimit.Lines
 	refusals *errorlog.History
 	features map[Service]*features
 	stats    map[Service]*counters
@@ -159,7 +159,7 @@ func (s *Server) Serve(ctx context.Context, ln net.Listener, o ListenerOptions) 
 		Protocol:    string(o.Service),
 		ImplicitTLS: o.ImplicitTLS,
 		ProxyFrom:   o.ProxyFrom,
-		Open:        func(conn *stream.Conn) frontend.Client { return s.open(conn, &o) },
+		Open:        func(conn *clientconn.Conn) frontend.Client { return s.open(conn, &o) },
 	})
 }
 

@@ -12,10 +12,10 @@ import (
 	"sync/atomic"
 	"time"
 
-	"github.com/starling-mail/starling/internal/base/ending"
 	"github.com/starling-mail/starling/internal/base/optional"
-	"github.com/starling-mail/starling/internal/diagnosis/stage"
 	"github.com/starling-mail/starling/internal/frontend"
+	"github.com/starling-mail/starling/internal/frontend/ending"
+	"github.com/starling-mail/starling/internal/telemetry/clientstage"
 	"github.com/starling-mail/starling/mailbox"
 )
 
@@ -129,7 +129,7 @@ type link struct {
 	chunks         *headerCheck // submission with Target.Sender: for the message since the last MAIL
 
 	// pending is the command that waits for the first line of its answer, or nil.
-	pending      atomic.Pointer[stage.Pending]
+	pending      atomic.Pointer[clientstage.Pending]
 	serverClosed bool // see notingEnd; read after pass
 
 	writing sync.Mutex // to the client

@@ -11,9 +11,9 @@ import (
 	"testing"
 	"time"
 
-	"github.com/starling-mail/starling/internal/base/admission"
-	"github.com/starling-mail/starling/internal/base/ending"
 	"github.com/starling-mail/starling/internal/frontend"
+	"github.com/starling-mail/starling/internal/frontend/admission"
+	"github.com/starling-mail/starling/internal/frontend/ending"
 	"github.com/starling-mail/starling/internal/testsupport/testwait"
 )
 

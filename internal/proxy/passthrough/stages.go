@@ -8,9 +8,9 @@ import (
 	"slices"
 	"strings"
 
-	"github.com/starling-mail/starling/auth"
-	"github.com/starling-mail/starling/internal/base/departure"
-	"github.com/starling-mail/starling/internal/diagnosis/stage"
+	"github.com/starling-mail/starling/internal/auth"
+	"github.com/starling-mail/starling/internal/frontend/admission"
+	"github.com/starling-mail/starling/internal/telemetry/clientstage"
 	"github.com/starling-mail/starling/mailbox"
 )
 
@@ -27,28 +27,28 @@ var recordedCommands = strings.Fields(`MAIL RCPT DATA BDAT
 // maxRecordedLine limits the part of a command or an answer that is looked at, in bytes.
 const maxRecordedLine = 300
 
-func (c *client) attempt(at stage.Stage, user string) stage.Attempt {
-	return stage.Attempt{Protocol: string(c.o.Service), Stage: at, Address: c.remote, User: user}
+func (c *client) attempt(at clientstage.Stage, user string) clientstage.Attempt {
+	return clientstage.Attempt{Protocol: string(c.o.Service), Stage: at, Address: c.remote, User: user}
 }
 
-func (c *client) beginLogin(credentials auth.Credentials) stage.Pending {
-	attempt := c.attempt(stage.Login, credentials.User)
+func (c *client) beginLogin(credentials auth.Credentials) clientstage.Pending {
+	attempt := c.attempt(clientstage.Login, credentials.User)
 	attempt.Password = credentials.Password
 	return c.srv.frontend.Stages().Begin(attempt)
 }
 
 // LoginResult judges the error of a login with these credentials, which may be nil.
-func LoginResult(err error, credentials auth.Credentials) stage.Result {
-	result := stage.Result{Outcome: stage.Refused, Err: err}
+func LoginResult(err error, credentials auth.Credentials) clientstage.Result {
+	result := clientstage.Result{Outcome: clientstage.Refused, Err: err}
 	token, isToken := errors.AsType[*auth.TokenError](err)
 	switch {
 	case err == nil:
-		return stage.Result{}
-	case errors.Is(err, context.Canceled), errors.Is(err, departure.ErrLeft), isToken && token.Expired:
-		return stage.Result{Outcome: stage.Aborted}
+		return clientstage.Result{}
+	case errors.Is(err, context.Canceled), errors.Is(err, admission.ErrLeft), isToken && token.Expired:
+		return clientstage.Result{Outcome: clientstage.Aborted}
 	case errors.Is(err, auth.ErrCredentials):
 	case mailbox.KindOf(err) == mailbox.Unavailable:
-		result.Outcome = stage.Failed
+		result.Outcome = clientstage.Failed
 	}
 	if errors.Is(err, errDistrusted) {
 		result.Remedy = DistrustRemedy(Submission)
@@ -86,7 +86,7 @@ func (l *link) endCommand(data []byte) {
 	if l.Service == ManageSieve {
 		refusal = "NO"
 	}
-	var result stage.Result
+	var result clientstage.Result
 	if bytes.HasPrefix(data, []byte(refusal)) {
 		result = answerResult([]string{firstLine(data)})
 	}
@@ -107,21 +107,21 @@ func (l *link) notingEnd(replies func() error) func() error {
 // endLastCommand ends the record of a command whose session has ended without an answer.
 func (l *link) endLastCommand() {
 	if l.serverClosed {
-		l.end(stage.Result{Outcome: stage.Failed, Err: errUnanswered})
+		l.end(clientstage.Result{Outcome: clientstage.Failed, Err: errUnanswered})
 		return
 	}
-	l.end(stage.Result{Outcome: stage.Aborted})
+	l.end(clientstage.Result{Outcome: clientstage.Aborted})
 }
 
 func (l *link) begin(operation string) {
-	l.end(stage.Result{Outcome: stage.Aborted})
-	attempt := l.client.attempt(stage.Command, l.User)
+	l.end(clientstage.Result{Outcome: clientstage.Aborted})
+	attempt := l.client.attempt(clientstage.Command, l.User)
 	attempt.Operation = operation
 	pending := l.client.srv.frontend.Stages().Begin(attempt)
 	l.pending.Store(&pending)
 }
 
-func (l *link) end(result stage.Result) {
+func (l *link) end(result clientstage.Result) {
 	if pending := l.pending.Swap(nil); pending != nil {
 		pending.End(result)
 	}
@@ -133,15 +133,15 @@ func firstLine(data []byte) string {
 }
 
 // answerResult judges the answer to a command after the login.
-func answerResult(lines []string) stage.Result {
+func answerResult(lines []string) clientstage.Result {
 	status, text, negative := parseRefusal(lines)
 	if !negative {
-		return stage.Result{}
+		return clientstage.Result{}
 	}
-	result := stage.Result{Outcome: stage.Refused, Err: errors.New(status + " " + text)}
+	result := clientstage.Result{Outcome: clientstage.Refused, Err: errors.New(status + " " + text)}
 	temporary := status[0] == '4' || strings.HasPrefix(text, "[SYS/") || strings.HasPrefix(text, "(TRYLATER")
 	if temporary {
-		result.Outcome = stage.Failed
+		result.Outcome = clientstage.Failed
 	}
 	return result
 }

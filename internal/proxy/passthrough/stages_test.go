@@ -6,11 +6,11 @@ import (
 	"testing"
 	"time"
 
-	"github.com/starling-mail/starling/internal/diagnosis/stage"
+	"github.com/starling-mail/starling/internal/telemetry/clientstage"
 	"github.com/starling-mail/starling/internal/testsupport/testwait"
 )
 
-func (rt *passthroughTest) attempts(at stage.Stage, outcome stage.Outcome) uint64 {
+func (rt *passthroughTest) attempts(at clientstage.Stage, outcome clientstage.Outcome) uint64 {
 	for _, c := range rt.frontend.Stages().Counts() {
 		if c.Stage == at {
 			return c.Attempts[outcome]
@@ -25,7 +25,7 @@ func TestCommandsAreRecorded(t *testing.T) {
 		ManageSieve: {"SETACTIVE", "OK", `NO "no such script"`, `NO (TRYLATER) "no storage"`},
 		Submission:  {"RCPT", "250 OK", "554 5.7.1 Relay access denied", "451 4.3.0 lookup failure"},
 	} {
-		answers := map[stage.Outcome]string{stage.OK: test.ok, stage.Refused: test.refused, stage.Failed: test.failed}
+		answers := map[clientstage.Outcome]string{clientstage.OK: test.ok, clientstage.Refused: test.refused, clientstage.Failed: test.failed}
 		f := servers(t)[service]
 		f.mu.Lock()
 		for outcome, answer := range answers {
@@ -36,7 +36,7 @@ func TestCommandsAreRecorded(t *testing.T) {
 		d := dial().greeted(service).logIn(service)
 		for outcome, answer := range answers {
 			d.say(test.command+" "+outcome.String(), answer)
-			testwait.Until(t, answer, func() bool { return rt.attempts(stage.Command, outcome) == 1 })
+			testwait.Until(t, answer, func() bool { return rt.attempts(clientstage.Command, outcome) == 1 })
 		}
 	}
 }
@@ -48,7 +48,7 @@ func TestUnansweredCommandFails(t *testing.T) {
 		d := dial().greeted(service).logIn(service)
 		d.say(command+" crash", "")
 		d.ends("")
-		testwait.Until(t, command, func() bool { return rt.attempts(stage.Command, stage.Failed) == 1 })
+		testwait.Until(t, command, func() bool { return rt.attempts(clientstage.Command, clientstage.Failed) == 1 })
 	}
 }
 
@@ -57,11 +57,11 @@ func TestLoginsAreRecorded(t *testing.T) {
 	d := dial().greeted(POP3)
 	for _, test := range []struct {
 		password, answer string
-		want             stage.Outcome
-	}{{"wrong", "-ERR", stage.Refused}, {"later", "-ERR", stage.Failed}, {"secret", "+OK in", stage.OK}} {
+		want             clientstage.Outcome
+	}{{"wrong", "-ERR", clientstage.Refused}, {"later", "-ERR", clientstage.Failed}, {"secret", "+OK in", clientstage.OK}} {
 		d.say("USER ada\nPASS "+test.password, "")
 		d.upTo(test.answer)
-		if n := rt.attempts(stage.Login, test.want); n != 1 {
+		if n := rt.attempts(clientstage.Login, test.want); n != 1 {
 			t.Errorf("%s: %d attempts are %v", test.password, n, test.want)
 		}
 	}

@@ -5,7 +5,7 @@ import (
 	"cmp"
 	"context"
 
-	"github.com/starling-mail/starling/internal/diagnosis/tracing"
+	"github.com/starling-mail/starling/internal/telemetry/tracing"
 )
 
 // An observer sees the bytes of a lineConn.

@@ -4,8 +4,8 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/starling-mail/starling/internal/diagnosis/tracing"
-	"github.com/starling-mail/starling/internal/diagnosis/tracing/tracingtest"
+	"github.com/starling-mail/starling/internal/telemetry/tracing"
+	"github.com/starling-mail/starling/internal/telemetry/tracing/tracingtest"
 	"github.com/starling-mail/starling/internal/testsupport/testwait"
 )
 

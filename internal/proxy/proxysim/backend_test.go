@@ -15,13 +15,13 @@ import (
 
 	"github.com/rs/zerolog"
 
-	"github.com/starling-mail/starling/auth"
+	"github.com/starling-mail/starling/e2e/upstreamtest"
 	"github.com/starling-mail/starling/eventbus"
-	"github.com/starling-mail/starling/imapserver/imaptest"
+	"github.com/starling-mail/starling/internal/auth"
+	"github.com/starling-mail/starling/internal/mailstore"
+	"github.com/starling-mail/starling/internal/mailstore/memory"
+	"github.com/starling-mail/starling/internal/testsupport/imaptest"
 	"github.com/starling-mail/starling/mailbox"
-	"github.com/starling-mail/starling/mailstore"
-	"github.com/starling-mail/starling/mailstore/memory"
-	"github.com/starling-mail/starling/mailstore/upstream/upstreamtest"
 )
 
 // A backend is a working IMAP server behind gates, which decide on logins and inject faults.

@@ -10,7 +10,7 @@ import (
 	"sync"
 	"time"
 
-	"github.com/starling-mail/starling/imapserver/imaptest"
+	"github.com/starling-mail/starling/internal/testsupport/imaptest"
 )
 
 const (

@@ -6,8 +6,8 @@ import (
 	"testing"
 	"time"
 
+	"github.com/starling-mail/starling/internal/proxy/upstream"
 	"github.com/starling-mail/starling/mailbox"
-	"github.com/starling-mail/starling/mailstore/upstream"
 )
 
 // reload changes a setting for which the node's clients must log in again.

@@ -5,7 +5,7 @@ import (
 	"strconv"
 	"strings"
 
-	"github.com/starling-mail/starling/imapserver/imaptest"
+	"github.com/starling-mail/starling/internal/testsupport/imaptest"
 )
 
 // A gate makes the reports of new and expunged messages look like those of other servers. Its mu is held in

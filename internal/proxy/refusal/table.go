@@ -51,7 +51,7 @@ var codes = map[imap.ResponseCode]meaning{
 // misleading one, because RFC 5530 defined the codes late.
 type Reason uint8
 
-// The reasons. Their values are those of conn.Reason, which is released.
+// The reasons. Their values are those of imapclient.Reason, which is released.
 const (
 	Unclear            Reason = iota // the text gives no known reason
 	Temporary                        // something behind the server has failed
@@ -86,7 +86,7 @@ type phrase struct {
 	losesSession bool
 }
 
-// The first phrase that a refusal contains gives the reason. TestRefusalReasons of mailstore/upstream
+// The first phrase that a refusal contains gives the reason. TestRefusalReasons of internal/proxy/upstream
 // has the whole sentences, with their servers. Phrases for temporary errors come before those for
 // passwords: "LOGIN failed, try again later" does not refuse the password.
 var phrases = []phrase{

@@ -11,15 +11,15 @@ import (
 	"testing"
 )
 
-// ownHTTPClients lists the files and directories that need not use internal/base/httpclient.
+// ownHTTPClients lists the files and directories that need not use internal/network/httpclient.
 var ownHTTPClients = []string{
-	"internal/base/httpclient",
-	"admin/socket.go", // the control socket is a Unix socket
-	"examples",        // users copy them, and cannot import internal packages
-	"e2e", "bench", "blob/s3/s3test", "search/opensearch/opensearchtest",
+	"internal/network/httpclient",
+	"internal/admin/socket.go", // the control socket is a Unix socket
+	"examples",                 // users copy them, and cannot import internal packages
+	"e2e", "bench", "e2e/s3test", "e2e/opensearchtest",
 }
 
-// TestOneHTTPClient checks that internal/base/httpclient builds all clients for outgoing requests.
+// TestOneHTTPClient checks that internal/network/httpclient builds all clients for outgoing requests.
 func TestOneHTTPClient(t *testing.T) {
 	inRoot(t)
 	fset := token.NewFileSet()

@@ -10,8 +10,8 @@ import (
 	"sync"
 	"testing"
 
-	"github.com/starling-mail/starling/mailstore/sqlite"
-	"github.com/starling-mail/starling/mailstore/sqlite/sqlite3"
+	"github.com/starling-mail/starling/internal/mailstore/sqlite"
+	"github.com/starling-mail/starling/internal/mailstore/sqlite/sqlite3"
 )
 
 const databaseName = "mail.db"

@@ -9,9 +9,9 @@ import (
 	"github.com/emersion/go-imap/v2"
 	"pgregory.net/rapid"
 
+	"github.com/starling-mail/starling/internal/mailstore"
+	"github.com/starling-mail/starling/internal/proxy/imapclient"
 	"github.com/starling-mail/starling/mailbox"
-	"github.com/starling-mail/starling/mailstore"
-	"github.com/starling-mail/starling/mailstore/upstream/conn"
 )
 
 // A Mailbox is a mailbox whose server does not number changes, with the responses that it still
@@ -21,7 +21,7 @@ type Mailbox struct {
 	Flags   map[imap.UID]mailbox.Flags
 	Next    imap.UID
 	Vanish  bool // report expunges with VANISHED
-	Pending []conn.Update
+	Pending []imapclient.Update
 	ModSeq  mailbox.ModSeq // of a server with CONDSTORE, where an expunge gets no mod-sequence
 	ModSeqs map[imap.UID]mailbox.ModSeq
 }
@@ -39,22 +39,22 @@ func (f *Mailbox) Step(t *rapid.T) {
 		f.Flags[f.Next] = rapid.SampledFrom(Flags).Draw(t, "flags")
 		f.Number(f.Next)
 		f.Next++
-		f.Pending = append(f.Pending, conn.Update{Kind: conn.Exists, Num: uint32(len(f.UIDs)), Row: conn.Row{UID: f.Next - 1}})
+		f.Pending = append(f.Pending, imapclient.Update{Kind: imapclient.Exists, Num: uint32(len(f.UIDs)), Row: imapclient.Row{UID: f.Next - 1}})
 	case what < 7:
 		i := rapid.IntRange(0, len(f.UIDs)-1).Draw(t, "flagged")
 		uid := f.UIDs[i]
 		f.Flags[uid] = rapid.SampledFrom(Flags).Draw(t, "flags")
 		f.Number(uid)
-		u := conn.Update{Kind: conn.Fetched, Row: conn.Row{Num: uint32(i + 1), HasFlags: true, Flags: f.Flags[uid]}}
+		u := imapclient.Update{Kind: imapclient.Fetched, Row: imapclient.Row{Num: uint32(i + 1), HasFlags: true, Flags: f.Flags[uid]}}
 		if rapid.Bool().Draw(t, "with UID") {
 			u.Row.UID = uid
 		}
 		f.Pending = append(f.Pending, u)
 	default:
 		i := rapid.IntRange(0, len(f.UIDs)-1).Draw(t, "expunged")
-		u := conn.Update{Kind: conn.Expunged, Num: uint32(i + 1)}
+		u := imapclient.Update{Kind: imapclient.Expunged, Num: uint32(i + 1)}
 		if f.Vanish {
-			u = conn.Update{Kind: conn.Vanished, UIDs: imap.UIDSet{{Start: f.UIDs[i], Stop: f.UIDs[i]}}}
+			u = imapclient.Update{Kind: imapclient.Vanished, UIDs: imap.UIDSet{{Start: f.UIDs[i], Stop: f.UIDs[i]}}}
 		}
 		f.Pending = append(f.Pending, u)
 		delete(f.Flags, f.UIDs[i])
@@ -72,8 +72,8 @@ func (f *Mailbox) Number(uid imap.UID) {
 }
 
 // Row returns the FETCH response for message number i+1.
-func (f *Mailbox) Row(i int) *conn.Row {
-	return &conn.Row{Num: uint32(i + 1), UID: f.UIDs[i], HasFlags: true, Flags: f.Flags[f.UIDs[i]]}
+func (f *Mailbox) Row(i int) *imapclient.Row {
+	return &imapclient.Row{Num: uint32(i + 1), UID: f.UIDs[i], HasFlags: true, Flags: f.Flags[f.UIDs[i]]}
 }
 
 // A Replica is a tracker's copy of the mailbox: flags by UID.

@@ -1,6 +1,0 @@
-//go:build !linux
-
-package stream
-
-// HungUp always returns false: it is implemented only for Linux.
-func (c *Conn) HungUp() bool { return false }

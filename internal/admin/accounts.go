@@ -1,0 +1,345 @@
+package admin
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"slices"
+	"strings"
+	"time"
+
+	"golang.org/x/sync/errgroup"
+
+	"github.com/starling-mail/starling/internal/auth"
+	"github.com/starling-mail/starling/mailbox"
+)
+
+// KeepLimit is the value of a limit in a list of users that does not mention this limit.
+const KeepLimit = mailbox.KeepLimit
+
+// ImportUsers calls Import of auth.Service. A limit of KeepLimit in a user's quota stays as it is.
+// One request to a running server can have about 1 MiB of users.
+type ImportUsers struct {
+	Users    []auth.ListedUser `json:"users"`
+	Existing auth.Existing     `json:"existing"`
+	Dry      bool              `json:"dry,omitempty"`
+	// Typed means that the list is no export, so each new name must be able to receive mail.
+	Typed bool `json:"typed,omitempty"`
+}
+
+func (o ImportUsers) command() string {
+	if o.Dry {
+		return ""
+	}
+	return "user import"
+}
+
+func (o ImportUsers) do(ctx context.Context, s *Service) ([]auth.Listing, error) {
+	users := slices.Clone(o.Users)
+	later := map[string]mailbox.QuotaLimits{} // of new users, whose other limits are not known yet
+	for i, u := range users {
+		if u.Quota == nil || *u.Quota == u.Quota.Over(mailbox.Unlimited) {
+			continue
+		}
+		known, err := s.user(ctx, u.Name)
+		if mailbox.KindOf(err) == mailbox.NonExistent {
+			later[u.Name] = *u.Quota
+			users[i].Quota = nil
+			continue
+		}
+		if err != nil {
+			continue // Import reports the invalid name
+		}
+		q, err := s.Store.Quota(ctx, known.Account)
+		if err != nil {
+			return nil, err
+		}
+		l := u.Quota.Over(q.Limits)
+		users[i].Quota = &l
+	}
+	faults, err := o.nameFaults(ctx, s)
+	if err != nil {
+		return nil, err
+	}
+	listings, err := s.Accounts.Import(ctx, users, o.Existing, o.Dry || len(faults) > 0)
+	for i := range listings {
+		listings[i].Fault = cmp.Or(listings[i].Fault, faults[i])
+	}
+	if err != nil || o.Dry || slices.ContainsFunc(listings, func(l auth.Listing) bool { return l.Fault != "" }) {
+		return listings, err
+	}
+	var writes errgroup.Group // the store commits them together
+	for name, l := range later {
+		writes.Go(func() error {
+			u, err := s.user(ctx, name)
+			if err != nil {
+				return err
+			}
+			return s.Store.SetQuota(ctx, u.Account, &l)
+		})
+	}
+	return listings, writes.Wait()
+}
+
+// nameFaults returns the faults of new names, by the index of their user.
+func (o ImportUsers) nameFaults(ctx context.Context, s *Service) (map[int]string, error) {
+	if !o.Typed {
+		return nil, nil
+	}
+	faults := make(map[int]string)
+	for i, u := range o.Users {
+		err := s.checkNewNames(ctx, append([]string{u.Name}, u.Aliases...)...)
+		if e, ok := errors.AsType[*mailbox.Error](err); ok && e.Kind == mailbox.Cannot {
+			faults[i] = e.Text
+		} else if err != nil {
+			return nil, err
+		}
+	}
+	return faults, nil
+}
+
+// ExportUsers reports each user, sorted by name, with the hash of the password.
+type ExportUsers struct{}
+
+func (ExportUsers) each(ctx context.Context, s *Service, report func(auth.ListedUser)) error {
+	users, err := s.Store.UserList(ctx)
+	if err != nil {
+		return err
+	}
+	for _, u := range users {
+		out := auth.ListedUser{
+			Name:     u.Name,
+			Secret:   auth.StoredSecret(u),
+			Aliases:  u.Aliases,
+			Admin:    &u.Admin,
+			Disabled: &u.Disabled,
+		}
+		q, err := s.Store.Quota(ctx, u.Account)
+		if mailbox.KindOf(err) == mailbox.NonExistent {
+			continue // removed meanwhile
+		}
+		if err != nil {
+			return err
+		}
+		if q.Own {
+			out.Quota = &q.Limits
+		}
+		report(out)
+	}
+	return nil
+}
+
+// A Renaming says how to rename a user or a domain.
+type Renaming struct {
+	To   string `json:"to" log:"new_name"` // the new name or domain
+	Keep bool   `json:"keep,omitempty"`    // the old names stay as aliases
+	Dry  bool   `json:"dry,omitempty"`     // change nothing; only for domains
+}
+
+// RenameUser gives a user another login name, see auth.Service.Rename.
+type RenameUser struct {
+	User string `json:"-"`
+	Renaming
+}
+
+func (o RenameUser) do(ctx context.Context, s *Service) (auth.Renamed, error) {
+	if err := s.checkRename(o.User, o.To); err != nil {
+		return auth.Renamed{}, err
+	}
+	if err := s.checkNewNames(ctx, o.To); err != nil {
+		return auth.Renamed{}, err
+	}
+	renamed, err := s.Accounts.Rename(ctx, o.User, o.To, o.Keep)
+	if err != nil || o.Keep {
+		return renamed, err
+	}
+	return renamed, s.moveNameRights(ctx, renamed)
+}
+
+// RenameDomain replaces a domain such as @example.org in all names, see auth.Service.RenameDomain.
+// If the domain has a shared quota, the new domain gets it. The users keep the rights on mailboxes
+// that they have as users of the domain, or by their aliases.
+type RenameDomain struct {
+	User string `json:"-"` // the domain
+	Renaming
+}
+
+func (o RenameDomain) command() string {
+	if o.Dry {
+		return ""
+	}
+	return "user rename"
+}
+
+func (o RenameDomain) do(ctx context.Context, s *Service) ([]auth.Renamed, error) {
+	planned, err := s.Accounts.RenameDomain(ctx, o.User, o.To, o.Keep, true) // before the quota is changed
+	if err != nil {
+		return planned, err
+	}
+	if err := s.checkNewNames(ctx, "postmaster@"+strings.TrimPrefix(o.To, "@")); err != nil {
+		return nil, err
+	}
+	for _, r := range planned {
+		if err := s.checkRename(r.From, r.To); err != nil {
+			return nil, err
+		}
+	}
+	if o.Dry {
+		return planned, nil
+	}
+	if err := s.copyDomainQuota(ctx, o.User, o.To); err != nil {
+		return nil, err
+	}
+	if err := s.copyDomainRights(ctx, o.User, o.To); err != nil {
+		return nil, err
+	}
+	renamed, err := s.Accounts.RenameDomain(ctx, o.User, o.To, o.Keep, false)
+	if err != nil {
+		return renamed, err
+	}
+	if !o.Keep {
+		if err := s.moveNameRights(ctx, renamed...); err != nil {
+			return renamed, err
+		}
+	}
+	return renamed, s.revokeDomainRights(ctx, o.User) // others may get its names later
+}
+
+// RemoveUser removes a user with all mail, and the user's OAuth grant. The name must be the user's
+// own, not an alias.
+type RemoveUser struct {
+	User string `json:"-"`
+}
+
+func (o RemoveUser) do(ctx context.Context, s *Service) (None, error) {
+	if err := s.Accounts.Remove(ctx, o.User); err != nil {
+		return None{}, err
+	}
+	name, _ := s.Names.Normalize(o.User) // Remove has checked the name
+	if s.JustRemoved != nil {
+		s.JustRemoved.Store(name, true)
+		time.AfterFunc(time.Hour, func() { s.JustRemoved.Delete(name) })
+	}
+	return None{}, s.removeGrantOf(ctx, name)
+}
+
+// WasRemoved reports whether a user with this name can be restored, or was removed through this
+// server within the last hour.
+type WasRemoved struct {
+	User string `json:"-"`
+}
+
+func (o WasRemoved) do(ctx context.Context, s *Service) (bool, error) {
+	name, err := s.Names.Normalize(o.User)
+	if err != nil {
+		return false, err
+	}
+	if s.JustRemoved != nil {
+		if _, ok := s.JustRemoved.Load(name); ok {
+			return true, nil
+		}
+	}
+	list, err := s.Store.RemovedUserList(ctx)
+	return slices.ContainsFunc(list, func(u mailbox.RemovedUser) bool { return u.User.Name == name }), err
+}
+
+// A RemovedUser is a removed user whose account can be restored.
+type RemovedUser struct {
+	Name     string    `json:"name"`
+	Aliases  []string  `json:"aliases,omitempty"`
+	Removed  time.Time `json:"removed"`
+	Until    time.Time `json:"until"`   // then the account is deleted
+	Storage  int64     `json:"storage"` // bytes
+	Messages int64     `json:"messages"`
+}
+
+// removedNamed returns the removed users with this name, in the order of their removal.
+func (s *Service) removedNamed(ctx context.Context, op, name string) (found []mailbox.RemovedUser, err error) {
+	if name, err = s.Names.Normalize(name); err != nil {
+		return nil, err
+	}
+	list, err := s.Store.RemovedUserList(ctx)
+	if err != nil {
+		return nil, err
+	}
+	found = slices.DeleteFunc(slices.Clone(list), func(u mailbox.RemovedUser) bool { return u.User.Name != name })
+	if len(found) == 0 {
+		return nil, &mailbox.Error{Kind: mailbox.NonExistent, Op: op, Text: "no removed user has the name " + name}
+	}
+	return found, nil
+}
+
+// ListRemoved returns the removed users whose accounts can be restored, in the order of their
+// removal.
+type ListRemoved struct{}
+
+func (ListRemoved) do(ctx context.Context, s *Service) ([]RemovedUser, error) {
+	list, err := s.Store.RemovedUserList(ctx)
+	users := make([]RemovedUser, len(list))
+	for i, u := range list {
+		users[i] = RemovedUser{
+			Name:     u.User.Name,
+			Aliases:  u.User.Aliases,
+			Removed:  u.Removed,
+			Until:    u.Until,
+			Storage:  u.Usage.Storage,
+			Messages: u.Usage.Messages,
+		}
+	}
+	return users, err
+}
+
+// RestoreUser restores the last removed user of this name. If As is not empty, the user gets this
+// name.
+type RestoreUser struct {
+	User string `json:"-"`
+	As   string `json:"as,omitempty" log:"new_name"`
+}
+
+func (o RestoreUser) do(ctx context.Context, s *Service) (User, error) {
+	found, err := s.removedNamed(ctx, "restore user", o.User)
+	if err != nil {
+		return User{}, err
+	}
+	last := found[len(found)-1].User
+	name := last.Name
+	if o.As != "" {
+		if name, err = s.Names.Normalize(o.As); err != nil {
+			return User{}, err
+		}
+	}
+	if name != last.Name && !slices.Contains(last.Aliases, name) {
+		if err := s.checkNewNames(ctx, name); err != nil {
+			return User{}, err
+		}
+	}
+	if name != last.Name {
+		if err := s.checkRename(last.Name, name); err != nil {
+			return User{}, err
+		}
+	}
+	u, err := s.Store.RestoreUser(ctx, last.Account, name)
+	return publicUser(u), err
+}
+
+// DeleteRemoved deletes the accounts of all removed users of this name now.
+type DeleteRemoved struct {
+	User string `json:"-"`
+}
+
+func (o DeleteRemoved) do(ctx context.Context, s *Service) (None, error) {
+	found, err := s.removedNamed(ctx, "delete removed account", o.User)
+	if err != nil {
+		return None{}, err
+	}
+	for _, u := range found {
+		err := s.Store.DeleteRemoved(ctx, u.User.Account)
+		if mailbox.KindOf(err) == mailbox.NonExistent {
+			continue // maintenance was faster
+		}
+		if err != nil {
+			return None{}, err
+		}
+	}
+	return None{}, nil
+}

@@ -1,0 +1,234 @@
+package admin
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"net/netip"
+	"strings"
+	"time"
+
+	"github.com/starling-mail/starling/internal/auth"
+	"github.com/starling-mail/starling/internal/base/optional"
+	"github.com/starling-mail/starling/mailbox"
+)
+
+// Connections lists and ends the connections of users on all nodes. Names of users are login
+// names, not aliases.
+//
+// Each method also returns the names of the nodes that did not answer, for example because they run
+// an older version.
+type Connections interface {
+	// Connections reports the selected connections in any order. Only connections with a login are
+	// included.
+	Connections(ctx context.Context, which Selection, report func(Connection)) (unanswered []string, err error)
+	// Disconnect ends the selected connections.
+	Disconnect(ctx context.Context, which Selection) (Ended, error)
+	// LoggedOut counts the connections that ended because of the latest change to a user, such as a
+	// new password. Each connection is counted only once, even if LoggedOut is called again.
+	// LoggedOut waits about a second for nodes that have not received the change yet.
+	LoggedOut(ctx context.Context, user string) (Ended, error)
+}
+
+// Lockouts tells which logins are delayed after wrong passwords. Service.Clients may implement it.
+type Lockouts interface {
+	// Lockouts returns the present delays of a user's logins on all nodes. If which.Address is set,
+	// it returns only those of clients with this address. The name in which.User is the one with
+	// which the user logs in: a login name or an alias.
+	Lockouts(ctx context.Context, which Selection) (list []auth.Lockout, unanswered []string, err error)
+}
+
+// Refusals tells why logins were refused. Service.Clients may implement it.
+type Refusals interface {
+	// Refusals returns the latest refused logins on all nodes, in any order.
+	Refusals(ctx context.Context) (list []auth.Refusal, unanswered []string, err error)
+}
+
+// A Selection selects connections. An empty field matches all connections.
+type Selection struct {
+	User    string `json:"user,omitempty" log:"user"`       // a name or alias, also of an administrator who has logged in for somebody
+	Address string `json:"address,omitempty" log:"address"` // of the client: an IP address, or a network such as 192.0.2.0/24
+	LoginID string `json:"session,omitempty" log:"session"` // as in Connection
+}
+
+// Network returns Address as a network. The network is invalid if Address is empty.
+func (s Selection) Network() (netip.Prefix, error) {
+	if s.Address == "" {
+		return netip.Prefix{}, nil
+	}
+	if strings.Contains(s.Address, "/") {
+		return netip.ParsePrefix(s.Address)
+	}
+	a, err := netip.ParseAddr(s.Address)
+	if err != nil {
+		return netip.Prefix{}, err
+	}
+	return a.Unmap().WithZone("").Prefix(a.Unmap().BitLen())
+}
+
+// A Connection is a client's connection on which a user has logged in.
+type Connection struct {
+	LoginID string `json:"session"` // also in the log; unique in the cluster
+	Node    string `json:"node,omitempty"`
+	User    string `json:"user"`
+	Agent   string `json:"agent,omitempty"` // the administrator who has logged in for User
+	Address string `json:"address"`
+	// Protocol is pop3, managesieve or submission; empty for IMAP.
+	Protocol string    `json:"protocol,omitempty"`
+	Client   string    `json:"client,omitempty"` // name and version, if the client has sent them
+	TLS      string    `json:"tls,omitempty"`    // such as "TLS 1.3"; empty without TLS
+	Mailbox  string    `json:"mailbox,omitempty"`
+	Since    time.Time `json:"since"`  // time of the login
+	Active   time.Time `json:"active"` // time of the last command
+	// NotReading means that the client has stopped accepting the data that waits for it.
+	NotReading bool `json:"not_reading,omitempty"`
+	// BadCommands counts the recent answers BAD to a client that keeps getting them.
+	BadCommands int `json:"bad_commands,omitempty"`
+}
+
+// Trouble describes NotReading and BadCommands. It returns "" for a client that works.
+func (c Connection) Trouble() string {
+	var list []string
+	if c.NotReading {
+		list = append(list, "does not read")
+	}
+	if c.BadCommands > 0 {
+		list = append(list, fmt.Sprintf("has sent %d bad commands", c.BadCommands))
+	}
+	return strings.Join(list, " and ")
+}
+
+// Ended counts connections that were ended.
+type Ended struct {
+	Connections int      `json:"connections"`
+	Nodes       int      `json:"nodes"` // number of nodes that had such connections
+	Unanswered  []string `json:"unanswered,omitempty"`
+	// Grants is set by LoggedOut: how many users and groups still have rights on the mailboxes of
+	// the user, counted for each mailbox.
+	Grants int `json:"grants,omitempty"`
+}
+
+// selection checks the fields of which, and replaces an alias by the user's login name.
+func (s *Service) selection(ctx context.Context, which Selection) (Selection, error) {
+	if err := s.unlessRunning(); err != nil {
+		return which, err
+	}
+	if _, err := which.Network(); err != nil {
+		return which, &mailbox.Error{Kind: mailbox.Cannot, Op: "select connections", Text: "not an IP address or network: " + which.Address}
+	}
+	if which.User == "" {
+		return which, nil
+	}
+	name, err := s.Names.Normalize(which.User)
+	if err != nil {
+		return which, err
+	}
+	which.User = name // stays if Store does not know the user: one of a backend, or just removed
+	if u, err := s.Store.User(ctx, name); err == nil {
+		which.User = u.Name
+	}
+	return which, nil
+}
+
+// ListConnections reports the selected connections in any order, at the end the names of the nodes
+// that did not answer. The errors of this operation and the next ones are of kind Cannot if no
+// server is running.
+type ListConnections struct{ Selection }
+
+// A ConnectionItem is a Connection, or has the names of the nodes that did not answer.
+type ConnectionItem struct {
+	Connection *Connection `json:"connection,omitempty"`
+	Unanswered []string    `json:"unanswered,omitempty"`
+}
+
+func (o ListConnections) each(ctx context.Context, s *Service, report func(ConnectionItem)) error {
+	which, err := s.selection(ctx, o.Selection)
+	if err != nil {
+		return err
+	}
+	unanswered, err := s.Clients.Connections(ctx, which, func(c Connection) { report(ConnectionItem{Connection: &c}) })
+	if len(unanswered) > 0 {
+		report(ConnectionItem{Unanswered: unanswered})
+	}
+	return err
+}
+
+// Disconnect ends the selected connections. If it selects only by the user, it also ends the user's
+// logins to the console.
+type Disconnect struct{ Selection }
+
+func (o Disconnect) do(ctx context.Context, s *Service) (Ended, error) {
+	which, err := s.selection(ctx, o.Selection)
+	if err != nil {
+		return Ended{}, err
+	}
+	// First, because it makes the nodes forget cached passwords, which would open the console again.
+	ended, err := s.Clients.Disconnect(ctx, which)
+	console, ok := s.Clients.(optional.ConsoleLogins)
+	wholeUser := which.User != "" && which == Selection{User: which.User}
+	if !ok || !wholeUser {
+		return ended, err
+	}
+	return ended, errors.Join(err, console.EndConsoleLogins(ctx, which.User))
+}
+
+// CountLoggedOut counts the connections that ended because of the latest change to a user, see
+// Connections.LoggedOut.
+type CountLoggedOut struct {
+	User string `json:"-"`
+}
+
+func (o CountLoggedOut) do(ctx context.Context, s *Service) (Ended, error) {
+	which, err := s.selection(ctx, Selection{User: o.User})
+	if err != nil {
+		return Ended{}, err
+	}
+	ended, err := s.Clients.LoggedOut(ctx, which.User)
+	if err != nil || s.Sharing == nil {
+		return ended, err
+	}
+	u, err := s.Store.User(ctx, which.User)
+	if mailbox.KindOf(err) == mailbox.NonExistent {
+		return ended, nil // removed
+	}
+	ended.Grants = s.Sharing.Table().Entries(u.Account)
+	return ended, err
+}
+
+// ListLockouts returns the present delays of a user's logins on all nodes, see Lockouts.
+type ListLockouts struct{ Selection }
+
+// LockedOut is the answer of ListLockouts.
+type LockedOut struct {
+	Lockouts   []auth.Lockout `json:"lockouts"`
+	Unanswered []string       `json:"unanswered,omitempty"` // nodes
+}
+
+func (o ListLockouts) do(ctx context.Context, s *Service) (out LockedOut, err error) {
+	all, ok := s.Clients.(Lockouts)
+	if !ok {
+		return out, s.unlessRunning()
+	}
+	o.User, err = s.Names.Normalize(o.User)
+	if err != nil {
+		return out, err
+	}
+	out.Lockouts, out.Unanswered, err = all.Lockouts(ctx, o.Selection)
+	return out, err
+}
+
+// Refusals returns the latest refused logins on all nodes, in any order.
+func (s *Service) Refusals(ctx context.Context) ([]auth.Refusal, []string, error) {
+	if all, ok := s.Clients.(Refusals); ok {
+		return all.Refusals(ctx)
+	}
+	return nil, nil, s.unlessRunning()
+}
+
+// unlessRunning returns an error if no server is running.
+func (s *Service) unlessRunning() error {
+	if s.Clients == nil {
+		return &mailbox.Error{Kind: mailbox.Cannot, Op: "ask for connections", Text: "no server is running here"}
+	}
+	return nil
+}

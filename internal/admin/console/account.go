@@ -1,0 +1,135 @@
+package console
+
+import (
+	"net/http"
+	"net/url"
+	"slices"
+	"unicode/utf8"
+
+	"github.com/starling-mail/starling/internal/admin"
+	"github.com/starling-mail/starling/internal/auth"
+	"github.com/starling-mail/starling/mailbox"
+)
+
+// accountPage is the content of the page on which users manage their own account.
+type accountPage struct {
+	User        mailbox.User
+	Quota       mailbox.Quota
+	Connections connectionList
+	Programs    programSettings
+	MinPassword int
+	NoAdmin     string // see whyNoAdmin
+	Offers      []admin.Offer
+	Push        *deviceList
+}
+
+func (v *visit) account() error {
+	page := accountPage{
+		User:        v.user,
+		Programs:    v.programs(),
+		MinPassword: v.o.MinPassword,
+		NoAdmin:     v.whyNoAdmin(),
+		Offers:      v.o.Admin.CurrentOffers(v.user),
+	}
+	var err error
+	if page.Quota, err = do(v, admin.GetQuota{User: v.user.Name}); err != nil {
+		return err
+	}
+	if page.Connections, err = v.connectionsOf(admin.Selection{User: v.user.Name}); err != nil {
+		return err
+	}
+	if page.Push, err = v.devices(); err != nil {
+		return err
+	}
+	return v.show("account", "My account", page)
+}
+
+// changePassword gives users a new password. Then their logins to the console end.
+func (v *visit) changePassword() error {
+	current, password := v.r.PostFormValue("current"), v.r.PostFormValue("new")
+	wrong := func(text string) error { return v.backWithError("/account", text) }
+	switch {
+	case v.user.Password == "":
+		return wrong("Your password is not stored here, so it cannot be changed here.")
+	case password != v.r.PostFormValue("again"):
+		return wrong("The two new passwords are not the same. Your password is unchanged.")
+	case utf8.RuneCountInString(password) < v.o.MinPassword:
+		return wrong("The new password needs at least " + plural(v.o.MinPassword, "character") + ". Your password is unchanged.")
+	case password == current:
+		return wrong("The new password is the old one.")
+	}
+	if _, err := v.verify(v.r, v.client, v.user.Name, current); err != nil {
+		_, text := v.refusal(err)
+		return wrong("Your current password was not accepted, so it is unchanged. " + text)
+	}
+	err := change(v, admin.SetPassword{User: v.user.Name, Password: password})
+	v.audit("user passwd", v.user.Name, err)
+	if err != nil {
+		return wrong(v.textOf(err))
+	}
+	text := "Please log in with the new password. Your mail programs will ask for it too. " +
+		"App passwords still work, and mailboxes that you share stay shared."
+	if p := v.o.Admin.Push; p != nil && len(p.Servers()) > 0 {
+		text += " If you have added phones for notices, add them again."
+	}
+	v.render(v.w, http.StatusOK, "message", view{Title: "Your password was changed", Data: text})
+	return nil
+}
+
+// secretPage shows a generated password once.
+type secretPage struct {
+	User, Password, Text, Back string
+	Programs                   programSettings
+}
+
+// formPassword returns the password that a form generates, and its hash. Both are the same if the
+// browser sends the form twice, because it shows only the second answer. The query identifies the
+// form in this login.
+func (v *visit) formPassword() (query, password, hash string) {
+	q := url.Values{}
+	for _, field := range []string{"form", "name", "protocol"} {
+		q.Set(field, v.r.FormValue(field))
+	}
+	query = q.Encode()
+	password, hash = auth.AppPasswordFrom(v.derive(query))
+	return query, password, hash
+}
+
+func (v *visit) addAppPassword() error {
+	p := mailbox.AppPassword{Name: v.r.PostFormValue("name")}
+	if protocol := v.r.PostFormValue("protocol"); protocol != "" {
+		p.Protocols = []string{protocol}
+	}
+	query, _, hash := v.formPassword()
+	p.Hash = hash
+	if len(v.user.AppPasswords) >= v.o.MaxAppPasswords && !v.hasAppPassword(hash) {
+		text := "You have " + plural(len(v.user.AppPasswords), "app password") + ". Please revoke one of them first."
+		return v.backWithError("/account", text)
+	}
+	_, err := v.o.Admin.Accounts.AddAppPassword(v.r.Context(), v.user.Name, p)
+	v.audit("user app-password add", v.user.Name, err)
+	if err != nil {
+		return v.backWithError("/account", v.textOf(err))
+	}
+	http.Redirect(v.w, v.r, "/app-password?"+query, http.StatusSeeOther)
+	return nil
+}
+
+func (v *visit) hasAppPassword(hash string) bool {
+	return slices.ContainsFunc(v.user.AppPasswords, func(p mailbox.AppPassword) bool { return p.Hash == hash })
+}
+
+// appPassword shows the app password that a form has added in this login.
+func (v *visit) appPassword() error {
+	_, password, hash := v.formPassword()
+	if !v.hasAppPassword(hash) {
+		return refuse(mailbox.NonExistent, "this app password can no longer be shown; you can revoke it and create a new one")
+	}
+	return v.show("secret", "Your new app password", secretPage{
+		User:     v.user.Name,
+		Password: password,
+		Text:     "Enter this password in the mail program of the device. It is shown only now.",
+		Back:     "/account",
+		Programs: v.programs(),
+	})
+}

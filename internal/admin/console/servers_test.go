@@ -1,0 +1,103 @@
+package console
+
+import (
+	"context"
+	"slices"
+	"testing"
+
+	"github.com/starling-mail/starling/internal/admin"
+	"github.com/starling-mail/starling/internal/status"
+)
+
+// A fakePool has two equal servers, and one user.
+type fakePool struct {
+	servers []admin.UpstreamServer
+	moved   string
+}
+
+func (p *fakePool) Servers(context.Context) (admin.Servers, error) {
+	return admin.Servers{Servers: slices.Clone(p.servers), Voters: []string{"n1", "n2", "n3"}, Missing: []string{"n3"}, Unanswered: []string{"n3"}}, nil
+}
+
+func (p *fakePool) ServerOf(_ context.Context, user string) (admin.UserServer, error) {
+	return admin.UserServer{User: user, Upstream: "pool", Address: "a:993", Used: true, Moved: p.moved}, nil
+}
+
+func (p *fakePool) Move(_ context.Context, _, to string) (admin.Decided, error) {
+	p.moved = to
+	return admin.Decided{}, nil
+}
+
+func (p *fakePool) Change(_ context.Context, c admin.ChangeServer) (admin.Decided, error) {
+	for i := range p.servers {
+		if s := &p.servers[i]; s.Upstream+"/"+s.Address == c.Server {
+			s.State = *c.State
+		}
+	}
+	return admin.Decided{Unanswered: []string{"n3"}}, nil
+}
+
+// TestServers lets an administrator take a server out of use, and move a user.
+func TestServers(t *testing.T) {
+	pool := &fakePool{servers: []admin.UpstreamServer{
+		{Upstream: "pool", Address: "a:993", Pool: true, State: "up", Weight: 100, Users: 7},
+		{Upstream: "pool", Address: "b:993", Pool: true, State: "up", Weight: 100, Failing: []string{"n2"}},
+		{Upstream: "old", Address: "c:993", State: "up"},
+	}}
+	s := newSite(t, func(o *Options) { o.Admin.Director = pool })
+	b := newBrowser(t, s).logIn(root, rootPassword).get("/servers")
+	b.sees("These voters do not answer: n3.", "pool/a:993 – ok 100 7", "unreachable from n2", "old/c:993")
+	b.checkForms()
+	b.press("Drain").sees("Drain the backend pool/a:993?").press("Drain").sees("The backend is being drained.", "draining")
+	b.press("Use again").press("Use it again").sees("The backend is in use. These nodes will apply the change when they reconnect: n3.")
+	b.press("Take out of use").press("Take it out of use").sees("The backend is out of use.", "down")
+	b.get("/servers?user="+ada).sees("ada@example.org is logged in, or was a moment ago, on pool/a:993").press("Move", "server", "pool/b:993").press("Move the user").
+		sees("The user is moved.", "because an administrator has chosen pool/b:993")
+	b.checkForms()
+	s.logs(t, root, "upstream move", ada)
+}
+
+func TestBothPagesCountUsersOnce(t *testing.T) {
+	report := status.Report{Backends: []status.Backend{{Name: "pool/a:993", State: "ok", Users: 2, Names: []string{"ada", "bob"}}}}
+	s := newSite(t, func(o *Options) {
+		o.Admin.Director = &fakePool{servers: []admin.UpstreamServer{{Upstream: "pool", Address: "a:993", State: "up", Users: 4}}}
+		o.Nodes = func(context.Context) ([]Node, []string, error) {
+			return []Node{{Name: "n1", Status: &report}, {Name: "n2", Status: &report}}, nil, nil
+		}
+	})
+	b := newBrowser(t, s).logIn(root, rootPassword)
+	b.get("/").sees("pool/a:993 – ok 2")
+	b.get("/servers").sees("pool/a:993 – ok – 2")
+}
+
+func TestBothPagesHaveOneRowForEachServer(t *testing.T) {
+	port := func(name, state, service string) status.Backend {
+		return status.Backend{Name: name, State: state, Services: []string{service}}
+	}
+	report := status.Report{Backends: []status.Backend{
+		port("mail/a:993", "ok", "imap"),
+		port("mail/a:24", "unreachable", "lmtp"),
+		port("mail/a:995", "ok", "pop3"),
+		port("mail/smtp:587", "ok", "submission"),
+		port("pool/b:993", "ok", "imap"),
+		port("pool/b:1993", "ok", "imap"),
+	}}
+	s := newSite(t, func(o *Options) {
+		o.Admin.Director = &fakePool{servers: []admin.UpstreamServer{
+			{Upstream: "mail", Address: "a:993", State: "up"},
+			{Upstream: "mail", Address: "a:24", State: "up"},
+			{Upstream: "pool", Address: "b:993", State: "up"},
+			{Upstream: "pool", Address: "b:1993", State: "up"},
+		}}
+		o.Nodes = func(context.Context) ([]Node, []string, error) {
+			return []Node{{Name: "n1", Status: &report}}, nil, nil
+		}
+	})
+	b := newBrowser(t, s).logIn(root, rootPassword)
+	for _, page := range []string{"/", "/servers"} {
+		b.get(page)
+		b.sees("mail/a:993 imap, lmtp, pop3 lmtp unreachable", "mail/smtp:587 submission ok")
+		b.sees("pool/b:993 imap ok", "pool/b:1993 imap ok")
+		b.misses("a:24", "a:995")
+	}
+}

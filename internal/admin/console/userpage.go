@@ -1,0 +1,115 @@
+package console
+
+import (
+	"net/url"
+	"slices"
+	"strings"
+	"time"
+
+	"golang.org/x/sync/errgroup"
+
+	"github.com/starling-mail/starling/internal/admin"
+	"github.com/starling-mail/starling/internal/mailstore"
+	"github.com/starling-mail/starling/mailbox"
+)
+
+// userPage is the content of the page about one user.
+type userPage struct {
+	Report      admin.UserReport
+	Connections connectionList
+	Problems    []string // sentences
+	Outdated    string   // names of nodes
+
+	// Local says that the store has the user. Only then the remaining fields are set.
+	Local     bool
+	User      mailbox.User
+	Self      bool
+	Quota     mailbox.Quota
+	Mailboxes []mailstore.Info
+}
+
+// Since returns the age of a time in the report.
+func (p userPage) Since(t time.Time) time.Duration { return p.Connections.Now.Sub(t) }
+
+// userPath returns the path of the page about a user.
+func userPath(name string) string { return "/user?" + url.Values{"name": {name}}.Encode() }
+
+func (v *visit) oneUser() error {
+	name := v.r.FormValue("name")
+	var page userPage
+	if err := v.addLocalUser(&page, name); err != nil {
+		return err
+	}
+	var lockouts []string
+	var asks errgroup.Group // together, because each waits for nodes that do not answer
+	asks.Go(func() (err error) {
+		page.Report, err = do(v, admin.ReportUser{User: name})
+		return err
+	})
+	asks.Go(func() (err error) {
+		lockouts, err = v.lockouts(name)
+		return err
+	})
+	if err := asks.Wait(); err != nil {
+		return err
+	}
+	report := page.Report
+	if !page.Local && report.Backend.Upstream == "" && len(report.Refusals) == 0 {
+		return refuse(mailbox.NonExistent, "this server has no such user, and no [[upstream]] serves this name")
+	}
+
+	page.Problems = slices.Concat(page.loginProblems(), lockouts)
+	for _, problem := range report.Problems {
+		page.Problems = append(page.Problems, sentence(problem))
+	}
+	page.Outdated = strings.Join(report.Outdated, ", ")
+	latest := slices.SortedFunc(slices.Values(report.Connections), func(a, b admin.Connection) int { return b.Since.Compare(a.Since) })
+	page.Connections = connectionList{
+		Latest:     latest[:min(len(latest), maxRows)],
+		Total:      len(latest),
+		Unanswered: strings.Join(report.Unanswered, ", "),
+		Now:        time.Now(),
+	}
+	return v.show("user", report.User, page)
+}
+
+// addLocalUser adds the user with this name to the page, if the store has one.
+func (v *visit) addLocalUser(page *userPage, name string) error {
+	if v.o.Operator != nil {
+		return nil
+	}
+	u, err := v.findUser(v.r, name)
+	if mailbox.KindOf(err) == mailbox.NonExistent {
+		return nil
+	}
+	if err != nil {
+		return err
+	}
+	page.Local = true
+	page.User = u
+	page.Self = u.Account == v.user.Account
+	page.Quota, err = do(v, admin.GetQuota{User: u.Name})
+	if err != nil {
+		return err
+	}
+	page.Mailboxes, err = v.o.Admin.Store.List(v.r.Context(), u.Account)
+	page.Mailboxes = slices.DeleteFunc(page.Mailboxes, func(i mailstore.Info) bool { return i.ID.IsZero() })
+	return err
+}
+
+// loginProblems returns the reason for which the user cannot log in at all, if there is one.
+func (p userPage) loginProblems() []string {
+	u := p.User
+	switch {
+	case p.Report.Backend.Upstream != "":
+	case !p.Local:
+		return []string{"This server has no such user, and no [[upstream]] serves this name."}
+	case u.Disabled:
+		return []string{"The user is disabled."}
+	case u.Locked():
+		return []string{"The user is locked: mail arrives, but nobody can log in."}
+	case u.Password == "" && len(u.AppPasswords) == 0:
+		return []string{"The user has no password here. Only another source of logins can accept the user."}
+	}
+	return nil
+}

@@ -1,0 +1,100 @@
+package httpapi
+
+import (
+	"context"
+	"net/http"
+
+	"github.com/starling-mail/starling/internal/admin"
+	"github.com/starling-mail/starling/internal/auth"
+)
+
+// An operation is one method of a route. All methods but GET need a token that may write.
+type operation struct {
+	command   string // the subcommand with the same effect, for the log
+	run       runFunc
+	hasTarget bool // the body is {"to": SERVER}
+}
+
+type runFunc func(context.Context, *admin.Service, arguments) (answer any, err error)
+
+// routes has the operations by path and method. The user is always in the path, where it cannot be
+// empty: for package admin, no user means all users.
+var routes = map[string]map[string]operation{
+	"/v1/status":                 {http.MethodGet: {command: "status", run: getStatus}},
+	"/v1/servers":                {http.MethodGet: {command: "upstream list", run: listServers}},
+	"/v1/servers/{server}/drain": {http.MethodPost: {command: "upstream drain", run: setState("draining")}},
+	"/v1/servers/{server}/down":  {http.MethodPost: {command: "upstream down", run: setState("down")}},
+	"/v1/servers/{server}/up":    {http.MethodPost: {command: "upstream up", run: setState("up")}},
+	"/v1/users/{user}/server": {
+		http.MethodGet:    {command: "upstream map", run: getServer},
+		http.MethodPut:    {command: "upstream move", run: move, hasTarget: true},
+		http.MethodDelete: {command: "upstream move", run: move}, // --back
+	},
+	"/v1/users/{user}/connections": {
+		http.MethodGet:    {command: "who", run: listConnections},
+		http.MethodDelete: {command: "kick", run: kick},
+	},
+	"/v1/users/{user}/lockouts": {
+		http.MethodGet:    {command: "who", run: listLockouts},
+		http.MethodDelete: {command: "auth unlock", run: unlock},
+	},
+}
+
+func getStatus(ctx context.Context, s *admin.Service, _ arguments) (any, error) {
+	return admin.Do(ctx, s, admin.GetStatus{})
+}
+
+func listServers(ctx context.Context, s *admin.Service, _ arguments) (any, error) {
+	return admin.Do(ctx, s, admin.ListServers{})
+}
+
+func setState(state string) runFunc {
+	return func(ctx context.Context, s *admin.Service, args arguments) (any, error) {
+		return admin.Do(ctx, s, admin.ChangeServer{Server: args.server, State: &state, UnlessLast: state != "up"})
+	}
+}
+
+func getServer(ctx context.Context, s *admin.Service, args arguments) (any, error) {
+	server, err := admin.Do(ctx, s, admin.ServerOf{User: args.user})
+	if err == nil && server.NoQuorum { // doveadm must not run beside the user's sessions on another server
+		return nil, requestError{http.StatusServiceUnavailable, "too few voters answer this node: ask another one"}
+	}
+	return server, err
+}
+
+func move(ctx context.Context, s *admin.Service, args arguments) (any, error) {
+	return admin.Do(ctx, s, admin.MoveToServer{User: args.user, To: args.server})
+}
+
+type connectionList struct {
+	Connections []admin.Connection `json:"connections"`
+	Unanswered  []string           `json:"unanswered,omitempty"`
+}
+
+func listConnections(ctx context.Context, s *admin.Service, args arguments) (any, error) {
+	list := connectionList{Connections: []admin.Connection{}}
+	request := admin.ListConnections{Selection: admin.Selection{User: args.user}}
+	err := admin.Each(ctx, s, request, func(item admin.ConnectionItem) {
+		if item.Connection != nil {
+			list.Connections = append(list.Connections, *item.Connection)
+		}
+		list.Unanswered = append(list.Unanswered, item.Unanswered...)
+	})
+	return list, err
+}
+
+func kick(ctx context.Context, s *admin.Service, args arguments) (any, error) {
+	return admin.Do(ctx, s, admin.Disconnect{Selection: admin.Selection{User: args.user}})
+}
+
+func listLockouts(ctx context.Context, s *admin.Service, args arguments) (any, error) {
+	list, err := admin.Do(ctx, s, admin.ListLockouts{Selection: admin.Selection{User: args.user}})
+	if list.Lockouts == nil {
+		list.Lockouts = []auth.Lockout{} // not null in JSON
+	}
+	return list, err
+}
+
+func unlock(ctx context.Context, s *admin.Service, args arguments) (any, error) {
+	return admin.Do(ctx, s, admin.Unlock{User: args.user})
+}

@@ -1,0 +1,84 @@
+package admin
+
+import (
+	"context"
+
+	"github.com/starling-mail/starling/internal/mailstore"
+	"github.com/starling-mail/starling/internal/mailstore/importlog"
+	"github.com/starling-mail/starling/mailbox"
+)
+
+var _ importlog.Store = (*mail)(nil)
+
+// importLogsOf returns the records of the imports into an account.
+func importLogsOf(store mailstore.Store, account mailbox.AccountID) (importlog.Account, error) {
+	entries, ok := store.(mailstore.Entries)
+	if !ok {
+		return importlog.Account{}, &mailbox.Error{Kind: mailbox.Cannot, Op: "record imports", Text: "the store has no database"}
+	}
+	return importlog.Account{Entries: entries, ID: account}, nil
+}
+
+type listImportParts struct {
+	Account mailbox.AccountID `json:"-"`
+	Log     string            `json:"-"`
+}
+
+func (o listImportParts) do(ctx context.Context, s *Service) ([]importlog.Part, error) {
+	logs, err := importLogsOf(s.Store, o.Account)
+	if err != nil {
+		return nil, err
+	}
+	return logs.ImportParts(ctx, o.Log)
+}
+
+func (m *mail) ImportParts(ctx context.Context, log string) ([]importlog.Part, error) {
+	return Do(ctx, m.s, listImportParts{m.account, log})
+}
+
+type addImportPart struct {
+	Account mailbox.AccountID `json:"-"`
+	Log     string            `json:"-"`
+	Part    importlog.Part    `json:"part"`
+}
+
+func (o addImportPart) do(ctx context.Context, s *Service) (None, error) {
+	logs, err := importLogsOf(s.Store, o.Account)
+	if err != nil {
+		return None{}, err
+	}
+	return None{}, logs.AddImportPart(ctx, o.Log, o.Part)
+}
+
+func (m *mail) AddImportPart(ctx context.Context, log string, part importlog.Part) error {
+	return change(ctx, m.s, addImportPart{m.account, log, part})
+}
+
+type deleteImportPart struct {
+	Account mailbox.AccountID `json:"-"`
+	Log     string            `json:"-"`
+	Number  int64             `json:"number"`
+}
+
+func (o deleteImportPart) do(ctx context.Context, s *Service) (None, error) {
+	logs, err := importLogsOf(s.Store, o.Account)
+	if err != nil {
+		return None{}, err
+	}
+	return None{}, logs.DeleteImportPart(ctx, o.Log, o.Number)
+}
+
+func (m *mail) DeleteImportPart(ctx context.Context, log string, number int64) error {
+	return change(ctx, m.s, deleteImportPart{m.account, log, number})
+}
+
+// imports restores the records of imports, unless mail is missing: a repeated import would take it
+// for deleted by the user.
+func (r *userRestorer) imports(ctx context.Context) error {
+	from, fromErr := importLogsOf(r.from, r.old.Account)
+	to, toErr := importLogsOf(r.to, r.new.Account)
+	if fromErr != nil || toErr != nil || r.damage.Count() > 0 || len(omissionsOf(r.from)) > 0 {
+		return nil
+	}
+	return importlog.Copy(ctx, from, to, r.boxes)
+}

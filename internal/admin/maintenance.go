@@ -1,0 +1,270 @@
+package admin
+
+import (
+	"context"
+	"errors"
+	"path/filepath"
+	"slices"
+	"time"
+
+	"github.com/starling-mail/starling/internal/base/optional"
+	"github.com/starling-mail/starling/internal/mailstore"
+	"github.com/starling-mail/starling/internal/search"
+	"github.com/starling-mail/starling/mailbox"
+)
+
+// CheckStore looks for faults in the store, and reports each one.
+type CheckStore struct {
+	Repair bool `json:"repair"`
+	Deep   bool `json:"deep"`
+}
+
+func (o CheckStore) each(ctx context.Context, s *Service, report func(mailstore.Finding)) error {
+	return s.Store.Check(ctx, mailstore.CheckOptions(o), report)
+}
+
+// StoreFormat returns the format of large messages in PostgreSQL, 1 or 2. If To is not 0, it first
+// changes the format.
+type StoreFormat struct {
+	To int `json:"to"`
+}
+
+func (o StoreFormat) do(ctx context.Context, s *Service) (int, error) {
+	store, ok := s.Store.(optional.FormatChanger)
+	if !ok {
+		return 0, &mailbox.Error{Kind: mailbox.Cannot, Op: "change format", Text: "only a store in PostgreSQL has a choice of formats"}
+	}
+	return store.Format(ctx, o.To)
+}
+
+// BackUp adds a backup to a directory on the server's machine, see mailstore.Backuper. The directory is
+// given by an absolute path. A running server of the first released version knows only CopyStore.
+type BackUp struct {
+	Folder string `json:"folder" log:"name"`
+	Keep   int    `json:"keep"`
+}
+
+func (o BackUp) do(ctx context.Context, s *Service) (mailstore.Backup, error) {
+	if err := checkFolder("back up", o.Folder); err != nil {
+		return mailstore.Backup{}, err
+	}
+	return s.Store.BackUp(ctx, o.Folder, o.Keep)
+}
+
+// CopyStore copies the whole store into an empty directory on the server's machine.
+type CopyStore struct {
+	Folder string `json:"folder"`
+}
+
+func (o CopyStore) do(ctx context.Context, s *Service) (None, error) {
+	b, ok := s.Store.(optional.FolderBackuper)
+	if !ok {
+		return None{}, &mailbox.Error{Kind: mailbox.Cannot, Op: "back up", Text: "back up this kind of store with its own tools"}
+	}
+	if err := checkFolder("back up", o.Folder); err != nil {
+		return None{}, err
+	}
+	return None{}, b.Backup(ctx, o.Folder)
+}
+
+// BackupChecked records for the metrics whether the backups in a directory are damaged.
+type BackupChecked struct {
+	Folder  string `json:"folder" log:"name"`
+	Damaged bool   `json:"damaged"`
+}
+
+func (o BackupChecked) do(_ context.Context, s *Service) (None, error) {
+	if err := checkFolder("back up", o.Folder); err != nil {
+		return None{}, err
+	}
+	return None{}, s.Store.BackupChecked(o.Folder, o.Damaged)
+}
+
+func checkFolder(op, folder string) error {
+	if !filepath.IsAbs(folder) {
+		return &mailbox.Error{Kind: mailbox.Cannot, Op: op, Text: "the directory's path is not absolute"}
+	}
+	return nil
+}
+
+// openBackup calls OpenBackup, if the store has backups.
+func (s *Service) openBackup(ctx context.Context, folder string, at time.Time) (mailstore.Store, error) {
+	const op = "open backup"
+	if s.OpenBackup == nil {
+		return nil, &mailbox.Error{Kind: mailbox.Cannot, Op: op, Text: "only the embedded store can read its backups"}
+	}
+	if err := checkFolder(op, folder); err != nil {
+		return nil, err
+	}
+	return s.OpenBackup(ctx, folder, at)
+}
+
+// MoveAccount moves a user's account to the shard of the name To, see mailstore.AccountMover. The
+// error is of kind Cannot if the store has no shards.
+type MoveAccount struct {
+	User string `json:"-"`
+	To   string `json:"to"`
+}
+
+func (o MoveAccount) each(ctx context.Context, s *Service, report func(mailstore.MoveReport)) error {
+	u, err := s.user(ctx, o.User)
+	if err != nil {
+		return err
+	}
+	return s.Store.MoveAccount(ctx, u.Account, o.To, report)
+}
+
+// ShardOf returns the name of the shard that stores a user's account. The error is of kind Cannot
+// if the store has no shards.
+type ShardOf struct {
+	User string `json:"-"`
+}
+
+func (o ShardOf) do(ctx context.Context, s *Service) (string, error) {
+	u, err := s.user(ctx, o.User)
+	if err != nil {
+		return "", err
+	}
+	return s.Store.ShardOf(ctx, u.Account)
+}
+
+// The kinds of IndexWork.
+const (
+	IndexStatus   = "status"   // only report
+	IndexRebuild  = "rebuild"  // remove the index and build a new one
+	IndexComplete = "complete" // index the messages that are missing
+	IndexVerify   = "verify"   // compare the index with all messages
+	IndexFix      = "fix"      // verify the index, rebuild it if there are faults, and complete it
+)
+
+// An IndexWork does some work on the search index of each selected mailbox, and reports the
+// results. If the work fails for one mailbox, its report has the error, and the work continues with
+// the next one. The error is of kind Cannot if the store has no search index.
+type IndexWork struct {
+	Do      string `json:"do"`
+	User    string `json:"user,omitempty" log:"user"` // empty: all users
+	Mailbox string `json:"mailbox,omitempty"`         // empty: all mailboxes
+	Rate    int    `json:"rate,omitempty"`            // messages a second; 0: no limit
+}
+
+// An IndexReport is the result for one mailbox, or the progress of the work.
+type IndexReport struct {
+	// Total is the number of messages in all selected mailboxes. The first report has only this
+	// field, and no other report has it.
+	Total int `json:"total,omitempty"`
+	// Read is the number of messages read since the last report. A report with this field has only
+	// Read, User and Mailbox.
+	Read int `json:"read,omitempty"`
+
+	User    string       `json:"user,omitempty"`
+	Mailbox string       `json:"mailbox,omitempty"`
+	State   *IndexedText `json:"state,omitempty"` // at the end of the work
+}
+
+// IndexedText is the state of a mailbox's index.
+type IndexedText struct {
+	Messages  int      `json:"messages"`  // in the mailbox
+	Indexed   int      `json:"indexed"`   // in the index; some of them may be expunged
+	Unindexed int      `json:"unindexed"` // messages after the last one in the index
+	Always    int      `json:"always"`    // messages that every search must read, since the index cannot exclude them
+	Size      int64    `json:"size"`      // of the index, in bytes
+	Faults    []string `json:"faults,omitempty"`
+	Rebuilt   bool     `json:"rebuilt,omitempty"`
+	Error     string   `json:"error,omitempty"`
+}
+
+// An indexedBox is a mailbox that an IndexWork selects.
+type indexedBox struct {
+	id         mailbox.ID
+	user, name string
+	messages   int
+}
+
+func (w IndexWork) command() string { return "index " + w.Do }
+
+func (w IndexWork) each(ctx context.Context, s *Service, report func(IndexReport)) error {
+	const op = "search index"
+	if !slices.Contains([]string{IndexStatus, IndexRebuild, IndexComplete, IndexVerify, IndexFix}, w.Do) {
+		return &mailbox.Error{Kind: mailbox.Cannot, Op: op, Text: "unknown work on the index"}
+	}
+	boxes, err := s.indexedBoxes(ctx, w)
+	if err != nil {
+		return err
+	}
+	total := 0
+	for _, b := range boxes {
+		total += b.messages
+	}
+	report(IndexReport{Total: total})
+	for _, b := range boxes {
+		m := s.maintenance(w.Rate, func(n int) { report(IndexReport{User: b.user, Mailbox: b.name, Read: n}) })
+		state := IndexedText{Messages: b.messages}
+		err := w.workOn(ctx, m, b.id, &state)
+		status, failed := m.Status(ctx, b.id)
+		err = errors.Join(err, failed)
+		if ctx.Err() != nil {
+			return context.Cause(ctx)
+		}
+		if mailbox.KindOf(err) == mailbox.NonExistent {
+			continue // deleted meanwhile
+		}
+		if err != nil {
+			state.Error = err.Error()
+		}
+		state.Indexed = status.Indexed
+		state.Unindexed = status.Waiting
+		state.Always = status.Any
+		state.Size = status.Size
+		report(IndexReport{User: b.user, Mailbox: b.name, State: &state})
+	}
+	return nil
+}
+
+// maintenance returns the Maintenance of the search index that is in use: the one of SearchEngine,
+// or the one in the store.
+func (s *Service) maintenance(rate int, report func(messages int)) search.Maintenance {
+	if s.SearchEngine != nil {
+		return s.SearchEngine(rate, report)
+	}
+	return search.NewMaintainer(search.Options{Store: s.Store, Rate: rate, Extraction: s.Extraction}, report)
+}
+
+func (s *Service) indexedBoxes(ctx context.Context, w IndexWork) (list []indexedBox, err error) {
+	users, err := s.users(ctx, listOfName(w.User))
+	if err != nil {
+		return nil, err
+	}
+	for _, u := range users {
+		boxes, err := s.Store.List(ctx, u.Account)
+		if mailbox.KindOf(err) == mailbox.NonExistent && w.User == "" {
+			continue // removed meanwhile
+		}
+		if err != nil {
+			return nil, err
+		}
+		for _, b := range boxes {
+			if !b.ID.IsZero() && (w.Mailbox == "" || b.Name == mailbox.CanonicalName(w.Mailbox)) {
+				list = append(list, indexedBox{b.ID, u.Name, b.Name, int(b.Counts.Messages)})
+			}
+		}
+	}
+	if len(list) == 0 && w.Mailbox != "" {
+		return nil, &mailbox.Error{Kind: mailbox.NonExistent, Op: "search index", Text: "no such mailbox"}
+	}
+	return list, nil
+}
+
+// workOn does the work on one mailbox.
+func (w IndexWork) workOn(ctx context.Context, m search.Maintenance, box mailbox.ID, state *IndexedText) (err error) {
+	if w.Do == IndexVerify || w.Do == IndexFix {
+		state.Faults, err = m.Verify(ctx, box)
+	}
+	switch {
+	case err != nil, w.Do == IndexStatus, w.Do == IndexVerify:
+		return err
+	case w.Do == IndexRebuild, len(state.Faults) > 0:
+		state.Rebuilt = true
+		return m.Rebuild(ctx, box)
+	}
+	return m.Complete(ctx, box)
+}

@@ -1,0 +1,170 @@
+package admin
+
+import (
+	"context"
+	"strings"
+	"testing"
+	"time"
+
+	"github.com/emersion/go-imap/v2"
+
+	"github.com/starling-mail/starling/internal/mailstore"
+	"github.com/starling-mail/starling/mailbox"
+)
+
+// A damagedBackup cannot read the message with UID 2.
+type damagedBackup struct{ mailstore.Store }
+
+func (damagedBackup) Close() error { return nil }
+
+func (b damagedBackup) Body(ctx context.Context, box mailbox.ID, uid imap.UID) (mailstore.Body, error) {
+	if uid == 2 {
+		return nil, &mailbox.Error{Kind: mailbox.Corrupt, Op: "read body"}
+	}
+	return b.Store.Body(ctx, box, uid)
+}
+
+// TestRestoreUserFromDamagedBackup checks that a restored user has all intact messages, each with
+// its old SAVEDATE, and that the error names the damaged one.
+func TestRestoreUserFromDamagedBackup(t *testing.T) {
+	ctx := t.Context()
+	must := func(err error) {
+		t.Helper()
+		if err != nil {
+			t.Fatal(err)
+		}
+	}
+	backup := newService(t).Store
+	u, err := backup.AddUser(ctx, mailbox.User{Name: "ada"}, nil)
+	must(err)
+	inbox, err := backup.Lookup(ctx, u.Account, mailbox.Inbox)
+	must(err)
+	for range 3 {
+		draft, err := backup.Receive(ctx, strings.NewReader("Subject: x\r\n\r\ny\r\n"), 100)
+		must(err)
+		_, err = backup.Append(ctx, inbox.ID, []mailstore.Incoming{{Draft: draft, Saved: day}})
+		draft.Discard()
+		must(err)
+	}
+
+	s := newService(t)
+	s.OpenBackup = func(context.Context, string, time.Time) (mailstore.Store, error) { return damagedBackup{backup}, nil }
+	_, err = s.RestoreUserFrom(ctx, "/backup", time.Time{}, "ada", "")
+	if mailbox.KindOf(err) != mailbox.Corrupt || !strings.Contains(err.Error(), `mailbox "INBOX", UID 2`) {
+		t.Errorf("restore: %v", err)
+	}
+	u, err = s.Store.User(ctx, "ada")
+	must(err)
+	inbox, err = s.Store.Lookup(ctx, u.Account, mailbox.Inbox)
+	must(err)
+	var uids imap.UIDSet
+	for row, err := range rowsOf(ctx, s.Store, inbox.ID, uidsFrom(1), mailstore.FieldSaved) {
+		must(err)
+		uids.AddNum(row.UID)
+		if !row.Saved.Equal(day) {
+			t.Errorf("UID %d was saved %v, want %v", row.UID, row.Saved, day)
+		}
+	}
+	if uids.String() != "1,3" || u.Disabled {
+		t.Errorf("the user has the UIDs %s; disabled: %v", uids, u.Disabled)
+	}
+}
+
+// TestRestoreUserSharedQuotas: a restored user returns to the shared quotas that still exist.
+func TestRestoreUserSharedQuotas(t *testing.T) {
+	ctx := t.Context()
+	must := func(err error) {
+		t.Helper()
+		if err != nil {
+			t.Fatal(err)
+		}
+	}
+	backup := newService(t).Store
+	u, err := backup.AddUser(ctx, mailbox.User{Name: "ada"}, nil)
+	must(err)
+	add := mailbox.SharedQuotaChange{Add: []mailbox.AccountID{u.Account}}
+	must(backup.SetSharedQuota(ctx, "@family", add))
+	must(backup.SetSharedQuota(ctx, "@removed", add))
+	must(backup.SetSharedQuota(ctx, "@others", mailbox.SharedQuotaChange{}))
+
+	s := newService(t)
+	must(s.Store.SetSharedQuota(ctx, "@family", mailbox.SharedQuotaChange{}))
+	must(s.Store.SetSharedQuota(ctx, "@others", mailbox.SharedQuotaChange{}))
+	s.OpenBackup = func(context.Context, string, time.Time) (mailstore.Store, error) { return damagedBackup{backup}, nil }
+	_, err = Do(ctx, s, RestoreUserFrom{Folder: "/backup", User: "ada"})
+	must(err)
+	u, err = s.Store.User(ctx, "ada")
+	must(err)
+	quotas, err := s.Store.SharedQuotasOf(ctx, u.Account)
+	must(err)
+	if len(quotas) != 1 || quotas[0].Name != "@family" {
+		t.Errorf("the user has the shared quotas %+v, want only @family", quotas)
+	}
+}
+
+// A quotalessBackup cannot read quotas.
+type quotalessBackup struct{ damagedBackup }
+
+func (quotalessBackup) Quota(context.Context, mailbox.AccountID) (mailbox.Quota, error) {
+	return mailbox.Quota{}, &mailbox.Error{Kind: mailbox.Corrupt, Op: "read quota"}
+}
+
+func TestRestoreUserWithDamagedQuota(t *testing.T) {
+	ctx := t.Context()
+	backup := newService(t).Store
+	if _, err := backup.AddUser(ctx, mailbox.User{Name: "ada"}, nil); err != nil {
+		t.Fatal(err)
+	}
+	s := newService(t)
+	s.OpenBackup = func(context.Context, string, time.Time) (mailstore.Store, error) {
+		return quotalessBackup{damagedBackup{backup}}, nil
+	}
+	_, err := Do(ctx, s, RestoreUserFrom{Folder: "/backup", User: "ada"})
+	if mailbox.KindOf(err) != mailbox.Corrupt {
+		t.Errorf("restore: %v", err)
+	}
+	u, err := s.Store.User(ctx, "ada")
+	if err != nil {
+		t.Fatal(err)
+	}
+	if quota, err := s.Store.Quota(ctx, u.Account); err != nil || quota.Own {
+		t.Errorf("the user does not have the default quota: %+v, %v", quota, err)
+	}
+}
+
+func TestRestoreUserKeepsPrivateSeen(t *testing.T) {
+	ctx := t.Context()
+	must := func(err error) {
+		t.Helper()
+		if err != nil {
+			t.Fatal(err)
+		}
+	}
+	backup := newService(t).Store
+	u, err := backup.AddUser(ctx, mailbox.User{Name: "ada"}, nil)
+	must(err)
+	for _, name := range []string{"News", "News/Common"} {
+		_, err = backup.Create(ctx, u.Account, name, nil)
+		must(err)
+	}
+	isPrivate := map[string]bool{"INBOX": true, "News": true, "News/Common": false}
+	for name, private := range isPrivate {
+		box, err := backup.Lookup(ctx, u.Account, name)
+		must(err)
+		must(backup.SetPrivateSeen(ctx, box.ID, private))
+	}
+
+	s := newService(t)
+	s.OpenBackup = func(context.Context, string, time.Time) (mailstore.Store, error) { return damagedBackup{backup}, nil }
+	_, err = Do(ctx, s, RestoreUserFrom{Folder: "/backup", User: "ada"})
+	must(err)
+	u, err = s.Store.User(ctx, "ada")
+	must(err)
+	for name, want := range isPrivate {
+		box, err := s.Store.Lookup(ctx, u.Account, name)
+		must(err)
+		if box.PrivateSeen != want {
+			t.Errorf("%s: PrivateSeen is %v, want %v", name, box.PrivateSeen, want)
+		}
+	}
+}

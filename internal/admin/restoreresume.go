@@ -1,0 +1,161 @@
+package admin
+
+import (
+	"context"
+	"crypto/sha256"
+	"encoding/hex"
+	"encoding/json"
+	"errors"
+	"fmt"
+
+	"github.com/emersion/go-imap/v2"
+
+	"github.com/starling-mail/starling/internal/mailstore"
+	"github.com/starling-mail/starling/mailbox"
+)
+
+// restoreKind is the kind of the mailstore.Entry that marks an account as incompletely restored.
+const restoreKind = "user-restore"
+
+// A restoreMark is the value of such an entry. Only this mark lets a restore write to an existing
+// account: a disabled user with the same name may be somebody else.
+type restoreMark struct {
+	Source  string `json:"source"`            // see userRestorer.fingerprint
+	Folder  string `json:"folder"`            // for messages
+	Resumed bool   `json:"resumed,omitempty"` // another restore has continued the first one
+}
+
+// begin sets r.new: it adds the user, or finds the one that an interrupted restore has left.
+func (r *userRestorer) begin(ctx context.Context, name, folder string) error {
+	source, err := r.fingerprint(ctx)
+	if err != nil {
+		return err
+	}
+	mark := &restoreMark{Source: source, Folder: folder}
+	mark.Resumed, err = r.findInterrupted(ctx, name, source)
+	if err != nil {
+		return err
+	}
+	if mark.Resumed {
+		return r.setMark(ctx, mark)
+	}
+	if err := r.addUser(ctx, name); err != nil {
+		return err
+	}
+	ctx = context.WithoutCancel(ctx) // a user without the mark could not be continued
+	if err := r.setMark(ctx, mark); err != nil {
+		return errors.Join(err, r.to.RemoveUser(ctx, name))
+	}
+	return nil
+}
+
+// findInterrupted sets r.new if a restore from source has left a user with this name.
+func (r *userRestorer) findInterrupted(ctx context.Context, name, source string) (found bool, err error) {
+	u, err := r.to.User(ctx, name)
+	if mailbox.KindOf(err) == mailbox.NonExistent {
+		return false, nil
+	}
+	if err != nil || u.Name != name || !u.Disabled {
+		return false, err
+	}
+	mark, err := r.markOf(ctx, u.Account)
+	if mark == nil {
+		return false, err
+	}
+	if mark.Source != source {
+		text := "the interrupted restore of " + name + " has used another user or backup in " + mark.Folder +
+			`: choose the same one, if necessary with --at, or run "imapd user remove" first`
+		return false, &mailbox.Error{Kind: mailbox.Cannot, Op: opRestoreUser, Text: text}
+	}
+	r.new = u
+	return true, nil
+}
+
+// fingerprint identifies the account in the backup, and the state of its mail. It leaves out UIDNEXT
+// and ModSeq, which jump when a copy is opened.
+func (r *userRestorer) fingerprint(ctx context.Context) (string, error) {
+	list, err := r.from.List(ctx, r.old.Account)
+	if err != nil {
+		return "", err
+	}
+	hash := sha256.New()
+	fmt.Fprintln(hash, r.old.Account)
+	for _, b := range list {
+		fmt.Fprintln(hash, b.ID, b.Name, b.UIDValidity, b.Counts.Messages, b.Counts.Size)
+	}
+	return hex.EncodeToString(hash.Sum(nil)), nil
+}
+
+// finish enables the restored user. The mark goes first, so that it never outlives the restore.
+func (r *userRestorer) finish(ctx context.Context) error {
+	ctx = context.WithoutCancel(ctx)
+	if err := r.setMark(ctx, nil); err != nil {
+		return err
+	}
+	r.new.Disabled = r.old.Disabled
+	return r.to.UpdateUser(ctx, r.new.Name, mailbox.UserChange{Disabled: &r.old.Disabled})
+}
+
+// abort removes the user after a failure, unless a further attempt can continue. It returns the error
+// for the caller.
+func (r *userRestorer) abort(ctx context.Context, cause error) error {
+	kind := mailbox.KindOf(cause)
+	interrupted := ctx.Err() != nil || kind == mailbox.Unavailable || kind == mailbox.Unknown || kind == mailbox.Limit
+	ctx = context.WithoutCancel(ctx)
+	if !interrupted {
+		// A restore that has continued this one may still be running, or have ended.
+		mark, err := r.markOf(ctx, r.new.Account)
+		_, hasMarks := r.to.(mailstore.Entries)
+		if !hasMarks || mark != nil && !mark.Resumed {
+			return errors.Join(cause, r.to.RemoveUser(ctx, r.new.Name), r.setMark(ctx, nil))
+		}
+		if mark == nil {
+			return errors.Join(cause, err)
+		}
+	}
+	return fmt.Errorf("%w; %s is incomplete and disabled: repeat the command to continue", cause, r.new.Name)
+}
+
+// markOf returns the mark of an account, or nil.
+func (r *userRestorer) markOf(ctx context.Context, account mailbox.AccountID) (*restoreMark, error) {
+	entries, ok := r.to.(mailstore.Entries)
+	if !ok {
+		return nil, nil
+	}
+	list, err := entries.EntriesOf(ctx, restoreKind, account)
+	if err != nil || len(list) == 0 {
+		return nil, err
+	}
+	var mark restoreMark
+	if err := json.Unmarshal(list[0].Value, &mark); err != nil {
+		return nil, err
+	}
+	return &mark, nil
+}
+
+// setMark marks the new account. Nil deletes the mark.
+func (r *userRestorer) setMark(ctx context.Context, mark *restoreMark) error {
+	entries, ok := r.to.(mailstore.Entries)
+	if !ok {
+		return nil
+	}
+	return entries.ChangeEntry(ctx, restoreKind, r.new.Account, "", func([]byte) ([]byte, []mailbox.Event, error) {
+		if mark == nil {
+			return nil, nil, nil
+		}
+		value, err := json.Marshal(mark)
+		return value, nil, err
+	})
+}
+
+// sizes returns the size of each message that a mailbox of the new account has already.
+func (r *userRestorer) sizes(ctx context.Context, box mailbox.ID) (map[imap.UID]int64, error) {
+	sizes := make(map[imap.UID]int64)
+	for row, err := range rowsOf(ctx, r.to, box, uidsFrom(1), mailstore.FieldSize) {
+		if err != nil {
+			return nil, err
+		}
+		sizes[row.UID] = row.Size
+	}
+	return sizes, nil
+}

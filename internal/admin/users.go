@@ -1,0 +1,187 @@
+package admin
+
+import (
+	"context"
+	"time"
+
+	"github.com/starling-mail/starling/internal/auth"
+	"github.com/starling-mail/starling/mailbox"
+)
+
+// A User is a mailbox.User without the password.
+type User struct {
+	Name        string            `json:"name"`
+	Account     mailbox.AccountID `json:"-"`
+	Aliases     []string          `json:"aliases,omitempty"`
+	Disabled    bool              `json:"disabled,omitempty"`
+	Locked      bool              `json:"locked,omitempty"` // cannot log in, but gets mail
+	Admin       bool              `json:"admin,omitempty"`
+	HasPassword bool              `json:"has_password"`
+	Created     time.Time         `json:"created"`
+	LastLogin   mailbox.LastLogin `json:"last_login,omitzero"` // zero: none is recorded
+}
+
+func publicUser(u mailbox.User) User {
+	return User{
+		Name:        u.Name,
+		Account:     u.Account,
+		Aliases:     u.Aliases,
+		Disabled:    u.Disabled,
+		Locked:      u.Locked(),
+		Admin:       u.Admin,
+		HasPassword: u.Password != "",
+		Created:     u.Created,
+		LastLogin:   u.LastLogin,
+	}
+}
+
+// ListUsers returns all users, sorted by name.
+type ListUsers struct{}
+
+func (ListUsers) do(ctx context.Context, s *Service) ([]User, error) {
+	list, err := s.Store.UserList(ctx)
+	users := make([]User, len(list))
+	for i, u := range list {
+		users[i] = publicUser(u)
+	}
+	return users, err
+}
+
+// A NewUser adds a user with an account.
+type NewUser struct {
+	Name     string   `json:"name" log:"user"`
+	Password string   `json:"password"` // in plain text; empty: the user cannot log in yet
+	Aliases  []string `json:"aliases,omitempty"`
+	Admin    bool     `json:"admin,omitempty"`
+}
+
+func (n NewUser) do(ctx context.Context, s *Service) (User, error) {
+	if err := s.refuseOwnPassword(n.Name); err != nil && n.Password != "" {
+		return User{}, err
+	}
+	if err := s.checkNewNames(ctx, append([]string{n.Name}, n.Aliases...)...); err != nil {
+		return User{}, err
+	}
+	u, err := s.Accounts.Add(ctx, auth.NewUser{Name: n.Name, Password: n.Password, Aliases: n.Aliases, Admin: n.Admin})
+	made := publicUser(u)
+	made.HasPassword = n.Password != "" // Add returns the user without the hash
+	return made, err
+}
+
+// SetPassword sets a user's password, given in plain text.
+type SetPassword struct {
+	User     string `json:"-"`
+	Password string `json:"password"`
+}
+
+func (o SetPassword) do(ctx context.Context, s *Service) (None, error) {
+	if err := s.refuseOwnPassword(o.User); err != nil {
+		return None{}, err
+	}
+	return None{}, s.Accounts.SetPassword(ctx, o.User, o.Password)
+}
+
+// SetPasswordHash replaces the hash of a user's password. The new hash has the form of
+// auth.Secret.Hash.
+type SetPasswordHash struct {
+	User string `json:"-"`
+	Hash string `json:"hash"`
+}
+
+func (o SetPasswordHash) do(ctx context.Context, s *Service) (None, error) {
+	if err := s.refuseOwnPassword(o.User); err != nil {
+		return None{}, err
+	}
+	return None{}, s.Accounts.SetHash(ctx, o.User, o.Hash)
+}
+
+// RemovePassword removes a user's own password, and ends the connections that use it.
+type RemovePassword struct {
+	User string `json:"-"`
+}
+
+func (o RemovePassword) do(ctx context.Context, s *Service) (None, error) {
+	return None{}, s.Accounts.RemovePassword(ctx, o.User)
+}
+
+// SetDisabled disables or enables the logins of a user.
+type SetDisabled struct {
+	User     string `json:"-"`
+	Disabled bool   `json:"disabled"`
+}
+
+func (o SetDisabled) command() string {
+	if o.Disabled {
+		return "user disable"
+	}
+	return "user enable"
+}
+
+func (o SetDisabled) do(ctx context.Context, s *Service) (None, error) {
+	if o.Disabled {
+		return None{}, s.Accounts.Disable(ctx, o.User)
+	}
+	return None{}, s.Accounts.Enable(ctx, o.User)
+}
+
+// SetAliases replaces a user's aliases.
+type SetAliases struct {
+	User    string   `json:"-"`
+	Aliases []string `json:"aliases"`
+}
+
+func (o SetAliases) do(ctx context.Context, s *Service) (None, error) {
+	if err := s.refuseBridged("set aliases", "accepts only the mailbox's own name", o.User); err != nil && len(o.Aliases) > 0 {
+		return None{}, err
+	}
+	if err := s.checkNewNames(ctx, o.Aliases...); err != nil {
+		return None{}, err
+	}
+	return None{}, s.Accounts.SetAliases(ctx, o.User, o.Aliases)
+}
+
+// ListAppPasswords returns the app passwords of a user, without their hashes.
+type ListAppPasswords struct {
+	User string `json:"-"`
+}
+
+func (o ListAppPasswords) do(ctx context.Context, s *Service) ([]mailbox.AppPassword, error) {
+	return s.Accounts.AppPasswords(ctx, o.User)
+}
+
+// AddAppPassword generates an app password. It uses only the fields Name, Protocols and From.
+type AddAppPassword struct {
+	User string `json:"-"`
+	mailbox.AppPassword
+}
+
+// A GeneratedPassword is the answer of AddAppPassword.
+type GeneratedPassword struct {
+	Password string `json:"password"`
+	Warning  string `json:"warning,omitempty"` // why the password may open no mail yet
+}
+
+func (o AddAppPassword) do(ctx context.Context, s *Service) (out GeneratedPassword, err error) {
+	out.Warning = s.unprovenMailbox(ctx, o.User)
+	if err := s.addBridgedUser(ctx, o.User); err != nil {
+		return out, err
+	}
+	if _, bridged := s.bridged(o.User); bridged {
+		out.Password, o.Hash = auth.NewBridgedPassword()
+		_, err = s.Accounts.AddAppPassword(ctx, o.User, o.AppPassword)
+		return out, err
+	}
+	o.Hash = "" // only Accounts accepts the hash of a known password
+	out.Password, err = s.Accounts.AddAppPassword(ctx, o.User, o.AppPassword)
+	return out, err
+}
+
+// RevokeAppPassword removes an app password, and ends the connections that use it.
+type RevokeAppPassword struct {
+	User string `json:"-"`
+	Name string `json:"name"`
+}
+
+func (o RevokeAppPassword) do(ctx context.Context, s *Service) (None, error) {
+	return None{}, s.Accounts.RevokeAppPassword(ctx, o.User, o.Name)
+}

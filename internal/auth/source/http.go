@@ -1,0 +1,149 @@
+package source
+
+import (
+	"bytes"
+	"cmp"
+	"context"
+	"crypto/x509"
+	"encoding/json"
+	"errors"
+	"fmt"
+	"io"
+	"maps"
+	"net/http"
+
+	"github.com/starling-mail/starling/internal/network/httpclient"
+)
+
+// HTTPOptions configure a web service that knows the users.
+type HTTPOptions struct {
+	URL       string
+	LookupURL string // for lookups without a password; empty: the service cannot do this
+	Headers   http.Header
+	Roots     *x509.CertPool // nil: those of the system
+	UserAgent string
+	// RenewedRoots, if not nil, replaces Roots for each question.
+	RenewedRoots func() *x509.CertPool
+}
+
+// An HTTP is a Backend for web services. It sends a question as a JSON object by POST, and
+// understands the status of the answer. For a password, "success": false in the body is a refusal too.
+type HTTP struct {
+	o      HTTPOptions
+	client *http.Client
+}
+
+var _ Finder = (*HTTP)(nil)
+
+// NewHTTP returns an HTTP.
+func NewHTTP(o HTTPOptions) *HTTP { return &HTTP{o: o, client: newClient(o.Roots, o.RenewedRoots)} }
+
+// newClient returns a client for services that receive passwords. These are for one URL only, so
+// the client uses no proxy and follows no redirect.
+func newClient(roots *x509.CertPool, renewed func() *x509.CertPool) *http.Client {
+	return httpclient.New(httpclient.Options{
+		Roots:        roots,
+		RenewedRoots: renewed,
+		NoProxy:      true,
+		MaxIdleConns: maxIdleHTTP,
+	})
+}
+
+// maxIdleHTTP is the number of unused connections that are kept for further questions.
+const maxIdleHTTP = 10
+
+// A question is the JSON object that the service receives.
+type question struct {
+	User     string `json:"user"`
+	Password string `json:"password,omitempty"`
+	Address  string `json:"address,omitempty"` // of the mail client
+}
+
+// Verify implements Backend.
+func (h *HTTP) Verify(ctx context.Context, l Login) (string, error) { return nameOf(ctx, h, l) }
+
+// Lookup implements Backend.
+func (h *HTTP) Lookup(ctx context.Context, user string) (string, error) {
+	return nameOf(ctx, h, Login{User: user})
+}
+
+// Find implements Finder. The service may decide by the client's address, so its answer to a
+// password is valid only there.
+func (h *HTTP) Find(ctx context.Context, l Login) (e Entry, err error) {
+	if l.Password == "" {
+		if h.o.LookupURL == "" {
+			return e, ErrNoLookup
+		}
+		_, err = h.ask(ctx, h.o.LookupURL, question{User: l.User}, http.StatusNotFound, ErrUnknown)
+		return e, err
+	}
+	q := question{User: l.User, Password: l.Password}
+	if l.Remote.IsValid() {
+		q.Address = l.Remote.String()
+	}
+	answer, err := h.ask(ctx, h.o.URL, q, http.StatusUnauthorized, ErrRefused)
+	if err != nil {
+		return e, err
+	}
+	if deniesSuccess(answer.body) {
+		return e, ErrRefused
+	}
+	e.From = only(l.Remote)
+	e.form = formOf(answer.contentType, answer.body, l.User)
+	return e, nil
+}
+
+// Close implements Backend.
+func (h *HTTP) Close() error {
+	h.client.CloseIdleConnections()
+	return nil
+}
+
+// An httpAnswer is an answer with the status 200.
+type httpAnswer struct {
+	contentType string
+	body        []byte
+}
+
+// ask sends a question. If the answer has the status no, the error is refusal.
+func (h *HTTP) ask(ctx context.Context, address string, q question, no int, refusal error) (httpAnswer, error) {
+	body, _ := json.Marshal(q) // never fails for texts
+	r, err := http.NewRequestWithContext(ctx, http.MethodPost, address, bytes.NewReader(body))
+	if err != nil {
+		return httpAnswer{}, cause(err)
+	}
+	maps.Copy(r.Header, h.o.Headers)
+	r.Header.Set("Content-Type", "application/json")
+	r.Header.Set("User-Agent", h.o.UserAgent)
+	answer, content, err := send(h.client, r)
+	switch {
+	case err != nil:
+		return httpAnswer{}, err
+	case answer.StatusCode == http.StatusOK:
+		return httpAnswer{contentType: answer.Header.Get("Content-Type"), body: content}, nil
+	case answer.StatusCode == no:
+		return httpAnswer{}, refusal
+	}
+	return httpAnswer{}, fmt.Errorf("unexpected status %d %s", answer.StatusCode, http.StatusText(answer.StatusCode))
+}
+
+// maxBody is the number of bytes that are read of an answer's body.
+const maxBody = 64 << 10
+
+// send sends a request, and returns the answer and the beginning of its body.
+func send(client *http.Client, r *http.Request) (*http.Response, []byte, error) {
+	answer, err := client.Do(r)
+	if err != nil {
+		return nil, nil, fmt.Errorf("%s: %w", r.URL.Host, cause(err))
+	}
+	defer answer.Body.Close()
+	body, err := io.ReadAll(io.LimitReader(answer.Body, maxBody))
+	if err != nil && len(body) == 0 {
+		body = []byte("incomplete") // it must not have the form of an empty success
+	}
+	return answer, body, nil
+}
+
+// cause returns the error inside a url.Error, whose text shows the URL. The URL may have a key in
+// its path or query.
+func cause(err error) error { return cmp.Or(errors.Unwrap(err), err) }

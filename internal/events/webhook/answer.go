@@ -1,0 +1,71 @@
+package webhook
+
+import (
+	"fmt"
+	"net/http"
+	"net/url"
+	"strconv"
+	"time"
+
+	"github.com/starling-mail/starling/internal/events/durable"
+	"github.com/starling-mail/starling/mailbox"
+)
+
+// judge returns nil if the receiver has accepted an event, or an error for the durable group. The
+// error is of the kind failure if the receiver could not handle any event now. It is of kind
+// Unavailable if the receiver limits the rate: then the event is sent again until the receiver
+// accepts or refuses it.
+func judge(resp *http.Response, now time.Time, failure mailbox.Kind) error {
+	op := "send to " + resp.Request.URL.Host
+	text := "the receiver answered " + strconv.Itoa(resp.StatusCode) + " " + http.StatusText(resp.StatusCode)
+	switch code := resp.StatusCode; {
+	case code >= 200 && code < 300:
+		return nil
+	case code == http.StatusGone:
+		return fmt.Errorf("%s: %s: %w", op, text, durable.ErrPause)
+	case code >= 300 && code < 400:
+		return &mailbox.Error{Kind: mailbox.Cannot, Op: op, Text: text + redirect(resp) + "; redirects are not followed"}
+	case code == http.StatusRequestTimeout || code == http.StatusTooManyRequests || code >= 500:
+		err := &mailbox.Error{Kind: failure, Op: op, Text: text}
+		if code == http.StatusTooManyRequests {
+			err.Kind = mailbox.Unavailable
+		}
+		if pause := retryAfter(resp.Header.Get("Retry-After"), now); pause > 0 {
+			return &busy{err, pause}
+		}
+		return err
+	}
+	return &mailbox.Error{Kind: mailbox.Cannot, Op: op, Text: text}
+}
+
+// redirect names the host to which the receiver redirects.
+func redirect(resp *http.Response) string {
+	if u, err := url.Parse(resp.Header.Get("Location")); err == nil && u.Host != "" {
+		return " to " + strconv.Quote(u.Scheme+"://"+u.Host)
+	}
+	return ""
+}
+
+// retryAfter parses the header Retry-After, which has seconds or a date (RFC 9110 §10.2.3). It
+// returns 0 if there is no valid value.
+func retryAfter(value string, now time.Time) time.Duration {
+	if seconds, err := strconv.ParseUint(value, 10, 31); err == nil {
+		return time.Duration(seconds) * time.Second
+	}
+	if at, err := http.ParseTime(value); err == nil {
+		return max(0, at.Sub(now))
+	}
+	return 0
+}
+
+// A busy is the error of a receiver that has asked for a pause.
+type busy struct {
+	error
+	pause time.Duration
+}
+
+// RetryAfter is read by package durable.
+func (b *busy) RetryAfter() time.Duration { return b.pause }
+
+// Unwrap returns the error with its kind.
+func (b *busy) Unwrap() error { return b.error }

@@ -1,0 +1,23 @@
+package imapwire
+
+// This file translates mailbox names for clients that see another hierarchy separator than "/".
+
+import "strings"
+
+// ExchangeSeparator exchanges "/" and separator in a mailbox name. It is its own inverse, so two names never
+// become the same. The separator 0 changes nothing.
+func ExchangeSeparator(name string, separator byte) string {
+	if separator == 0 || strings.IndexByte(name, '/') < 0 && strings.IndexByte(name, separator) < 0 {
+		return name
+	}
+	exchanged := []byte(name)
+	for i, c := range exchanged {
+		switch c {
+		case '/':
+			exchanged[i] = separator
+		case separator:
+			exchanged[i] = '/'
+		}
+	}
+	return string(exchanged)
+}

@@ -1,0 +1,336 @@
+package lmtp
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"io"
+	"slices"
+	"strings"
+	"sync"
+	"time"
+
+	"github.com/starling-mail/starling/internal/auth"
+	"github.com/starling-mail/starling/internal/base/optional"
+	"github.com/starling-mail/starling/internal/frontend/gate"
+	"github.com/starling-mail/starling/internal/mailstore"
+	"github.com/starling-mail/starling/mailbox"
+)
+
+// A recipient is a user who can receive mail.
+type recipient struct {
+	client   *conn     // that has named the recipient; nil for Deliver
+	address  string    // as the sender wrote it
+	original arguments // of RCPT
+	mailstore.Recipient
+	name   string // the form of the address that has led to the user
+	detail string
+	route  *Route // if another server keeps the mail; User then has only a name
+	// visit keeps a migration from switching the user until the transaction has ended.
+	visit *gate.Visit
+}
+
+// resolve finds the user with an address. The error is of kind NonExistent if there is no such
+// user, of kind NoPerm if the user is disabled, and of kind Cannot if no user can have such an
+// address. The caller must release the recipient's route, or pass it to hops.add.
+func (s *Server) resolve(ctx context.Context, address string) (recipient, error) {
+	return s.resolveIn(ctx, trace{}, address)
+}
+
+// resolveIn is resolve within a transaction, whose envelope is for questions to other servers.
+func (s *Server) resolveIn(ctx context.Context, envelope trace, address string) (recipient, error) {
+	if hasControl(address) {
+		return recipient{}, &mailbox.Error{Kind: mailbox.Cannot, Op: "recipient", Text: "address has a control character"}
+	}
+	candidates, err := s.o.Names.Recipients(address)
+	if err != nil {
+		return recipient{}, err
+	}
+	r, err := s.resolveAsWritten(ctx, envelope, address, candidates)
+	if mailbox.KindOf(err) != mailbox.NonExistent {
+		return r, err
+	}
+	for _, forms := range otherSpellings(candidates) {
+		r, err := s.searchLocal(ctx, address, forms)
+		if mailbox.KindOf(err) != mailbox.NonExistent {
+			return r, err
+		}
+	}
+	return recipient{}, err
+}
+
+var errNoUser = &mailbox.Error{Kind: mailbox.NonExistent, Op: "recipient", Text: "no such user"}
+
+// resolveAsWritten is resolveIn for the sender's spelling of the domain.
+func (s *Server) resolveAsWritten(ctx context.Context, envelope trace, address string, candidates []auth.Recipient) (recipient, error) {
+	store, hasRoutes := s.o.Store.(optional.RoutingStore[auth.Recipient])
+	if !hasRoutes {
+		return s.search(ctx, address, candidates)
+	}
+	if err := gate.Enter(ctx, candidates[0].Name); err != nil { // waits until the records are known
+		return recipient{}, err
+	}
+	candidates = store.Narrow(candidates)
+	r, err := s.search(ctx, address, candidates)
+	if err != nil {
+		return recipient{}, err
+	}
+	objection := store.CheckFallback(candidates, r.name, r.route != nil)
+	if objection == nil {
+		return r, nil
+	}
+	return recipient{}, cmp.Or(s.askOnly(ctx, envelope, r), objection)
+}
+
+// askOnly returns the refusal of a recipient's server, or nil. It sends no mail there. So a
+// mistyped address bounces, although mail is deferred if that server knows the address.
+func (s *Server) askOnly(ctx context.Context, envelope trace, r recipient) error {
+	if r.route == nil {
+		return nil
+	}
+	h := hops{}
+	defer h.close()
+	return h.add(ctx, s, envelope, r)
+}
+
+// search tries the forms of an address in their order.
+func (s *Server) search(ctx context.Context, address string, candidates []auth.Recipient) (recipient, error) {
+	for _, c := range append(slices.Clip(candidates), catchAll(candidates)...) {
+		if err := gate.Enter(ctx, c.Name); err != nil {
+			return recipient{}, err
+		}
+		r, err := s.o.Find(ctx, c.Name)
+		switch {
+		case mailbox.KindOf(err) == mailbox.NonExistent:
+			continue
+		case errors.Is(err, ErrElsewhere) && s.o.Route != nil:
+			return s.elsewhere(ctx, address, candidates, err)
+		case err != nil:
+			return recipient{}, err
+		}
+		return localRecipient(address, r, c)
+	}
+	if store, ok := s.o.Store.(optional.DeferringStore); ok {
+		if err := store.DeferUnknown(ctx, address); err != nil {
+			return recipient{}, err
+		}
+	}
+	return recipient{}, errNoUser
+}
+
+func localRecipient(address string, r mailstore.Recipient, form auth.Recipient) (recipient, error) {
+	if r.User.Disabled {
+		return recipient{}, &mailbox.Error{Kind: mailbox.NoPerm, Op: "recipient", Text: "user is disabled"}
+	}
+	return recipient{address: address, Recipient: r, name: form.Name, detail: form.Detail}, nil
+}
+
+// elsewhere finds the server of a recipient. It asks for the name without a detail, and first for
+// the one with the domain, because most users log in with it. If there is no server, it returns err.
+func (s *Server) elsewhere(ctx context.Context, address string, candidates []auth.Recipient, err error) (recipient, error) {
+	bare, _, _ := strings.Cut(candidates[len(candidates)-1].Name, "@")
+	for _, c := range candidates {
+		if local, _, _ := strings.Cut(c.Name, "@"); local != bare {
+			continue
+		}
+		if err := gate.Enter(ctx, c.Name); err != nil {
+			return recipient{}, err
+		}
+		if c.Detail != "" { // a backend's pattern may match the address of a local user with a detail
+			r, findErr := s.o.Find(ctx, c.Name)
+			if findErr == nil {
+				return localRecipient(address, r, c)
+			}
+			if mailbox.KindOf(findErr) == mailbox.Unavailable && !errors.Is(findErr, ErrElsewhere) {
+				return recipient{}, findErr
+			}
+		}
+		route, routeErr := s.o.Route(ctx, c.Name)
+		if user := gate.InStore(routeErr); user != "" {
+			r, findErr := s.o.Find(ctx, user)
+			if findErr != nil {
+				return recipient{}, routeErr
+			}
+			return localRecipient(address, r, c)
+		}
+		if route != nil {
+			return recipient{
+				address:   address,
+				Recipient: mailstore.Recipient{User: mailbox.User{Name: candidates[0].Name}},
+				name:      c.Name,
+				detail:    c.Detail,
+				route:     route,
+			}, nil
+		}
+		err = cmp.Or(routeErr, err)
+		if routeErr != nil && mailbox.KindOf(routeErr) != mailbox.NonExistent {
+			break
+		}
+	}
+	return recipient{}, err
+}
+
+// catchAll returns the alias for all unknown addresses of a domain, such as *@example.org.
+func catchAll(candidates []auth.Recipient) []auth.Recipient {
+	name := candidates[0].Name
+	if i := strings.LastIndexByte(name, '@'); i >= 0 {
+		return []auth.Recipient{{Name: "*" + name[i:]}}
+	}
+	return nil
+}
+
+// A mail is a message with its envelope.
+type mail struct {
+	trace  trace
+	spool  *spooled
+	sentAs sentAs // set once the spool has the message
+
+	several  bool            // the mail has several recipients
+	previous mailstore.Draft // the copy of the last recipient; nil: none
+
+	// beforeDot is called before another server gets the end of the message. Its error aborts the mail. May be nil.
+	beforeDot func() error
+}
+
+// forwarded returns the message for another server.
+func (m *mail) forwarded() io.Reader {
+	text := io.MultiReader(strings.NewReader(m.trace.received("")), m.spool.Reader())
+	if m.beforeDot == nil {
+		return text
+	}
+	end := readerFunc(func([]byte) (int, error) { return 0, cmp.Or(m.beforeDot(), io.EOF) })
+	return io.MultiReader(text, end)
+}
+
+// replace discards the copy of the previous recipient, which has kept the common bytes in the store.
+func (m *mail) replace(next mailstore.Draft) {
+	if m.previous != nil {
+		m.previous.Discard()
+	}
+	m.previous = next
+}
+
+// deliver stores m in a mailbox of one recipient. After the last one, call m.replace(nil).
+func (s *Server) deliver(ctx context.Context, m *mail, to recipient) error {
+	header := m.trace.header(to.address)
+	r := io.MultiReader(strings.NewReader(header), m.spool.Reader())
+	if m.several {
+		r = mailstore.RecipientCopy{Reader: r, Own: len(header), Previous: m.previous}
+	}
+	draft, err := s.o.Store.Receive(ctx, r, int64(len(header))+m.spool.Size())
+	if kind := mailbox.KindOf(err); kind == mailbox.NonExistent || kind == mailbox.Cannot {
+		// These kinds would refuse the address, of which Receive knows nothing.
+		return &mailbox.Error{Kind: mailbox.Unavailable, Op: "deliver", Err: err}
+	}
+	if err != nil {
+		return err
+	}
+	m.replace(draft)
+	box, err := s.target(ctx, to)
+	if err != nil {
+		return err
+	}
+	appended, err := s.o.Store.Append(ctx, box.ID, []mailstore.Incoming{{Draft: draft, Delivery: true}})
+	if mailbox.KindOf(err) == mailbox.NonExistent && box.Name != mailbox.Inbox {
+		// The mailbox was deleted after target had found it: use INBOX instead.
+		box, err = s.inbox(ctx, to)
+		if err == nil {
+			appended, err = s.o.Store.Append(ctx, box.ID, []mailstore.Incoming{{Draft: draft, Delivery: true}})
+		}
+	}
+	if err != nil {
+		return err
+	}
+	s.o.Log.Info().Str("id", m.trace.id).Str("user", to.User.Name).Str("mailbox", box.Name).
+		Str("uid", appended.Change.Added.String()).Int64("size", draft.Size()).Str("from", m.trace.from).
+		Str("message_id", m.sentAs.messageID).Str("queue_id", m.sentAs.queueID).Msg("mail delivered")
+	return nil
+}
+
+// target returns the mailbox for the recipient's mail. If the address has a detail, as in
+// user+detail@example.org, this is the mailbox with the name of the detail. If there is no such
+// mailbox, it is INBOX. Mail systems may change the case of an address. So if no mailbox has
+// exactly this name, target ignores the case, unless several mailboxes match. Options.MayPost can
+// refuse the mailbox.
+func (s *Server) target(ctx context.Context, to recipient) (mailstore.Info, error) {
+	box, err := s.detailed(ctx, to)
+	if err == nil && box.Name != mailbox.Inbox && s.o.MayPost != nil && !s.o.MayPost(to.User, box.ID) {
+		return s.inbox(ctx, to)
+	}
+	return box, err
+}
+
+// inbox returns the ID and the name of the recipient's INBOX.
+func (s *Server) inbox(ctx context.Context, to recipient) (mailstore.Info, error) {
+	if !to.Inbox.IsZero() {
+		return mailstore.Info{ID: to.Inbox, Name: mailbox.Inbox}, nil
+	}
+	return s.o.Store.Lookup(ctx, to.User.Account, mailbox.Inbox)
+}
+
+// detailed returns the mailbox that the detail of the address names, or INBOX.
+func (s *Server) detailed(ctx context.Context, to recipient) (mailstore.Info, error) {
+	name := mailbox.CanonicalName(to.detail)
+	if s.o.IgnoreDetail || mailbox.CheckName(name) != nil {
+		return s.inbox(ctx, to)
+	}
+	box, err := s.o.Store.Lookup(ctx, to.User.Account, name)
+	if mailbox.KindOf(err) != mailbox.NonExistent {
+		return box, err
+	}
+	all, err := s.o.Store.List(ctx, to.User.Account)
+	if err != nil {
+		return mailstore.Info{}, err
+	}
+	found := slices.DeleteFunc(slices.Clone(all), func(b mailstore.Info) bool { return b.ID.IsZero() || !strings.EqualFold(b.Name, name) })
+	if len(found) == 1 {
+		return found[0], nil
+	}
+	return s.inbox(ctx, to)
+}
+
+// Deliver delivers the message in r to the user with this name or address. The address may have a
+// detail, as in user+detail@example.org. from is the sender in the envelope, and may be
+// empty. Lines may end in LF. Like mail by LMTP, it waits for a slow server of a pool. If ctx ends after
+// another server has got the whole message, Deliver waits for that server's reply, at most Options.Grace.
+//
+// The error is of kind NonExistent, NoPerm (the user is disabled), OverQuota, TooBig or Cannot (the
+// address is invalid), or is an error of the store.
+func (s *Server) Deliver(ctx context.Context, to, from string, r io.Reader) (err error) {
+	defer func() { s.answered(err) }()
+	if hasControl(from) {
+		return &mailbox.Error{Kind: mailbox.Cannot, Op: "sender", Text: "address has a control character"}
+	}
+	m := &mail{trace: s.newTrace(from, "", nil)}
+	m.spool, err = s.spooler.receive(r) // before the route, so that a slow sender keeps no user on a server
+	if err != nil {
+		return err
+	}
+	defer m.spool.Close()
+	m.sentAs = readSentAs(m.spool.Head())
+	count := sync.OnceFunc(func() { s.took(m.spool.Size()) })
+	began := time.Now()
+	for {
+		err := s.tryDelivery(ctx, to, m, count)
+		retry := awaitRetry(ctx, began, err)
+		if !retry {
+			return err
+		}
+	}
+}
+
+// tryDelivery is one attempt of Deliver. It calls found if the recipient exists.
+func (s *Server) tryDelivery(ctx context.Context, to string, m *mail, found func()) error {
+	ctx, visit := s.o.Gate.Delivery(ctx)
+	defer visit.End()
+	rcpt, err := s.resolve(ctx, to)
+	if err != nil {
+		return err
+	}
+	found()
+	if rcpt.route == nil {
+		defer m.replace(nil)
+		return s.deliver(ctx, m, rcpt)
+	}
+	return s.forwardWithGrace(ctx, *m, rcpt)
+}

@@ -1,0 +1,69 @@
+package s3_test
+
+import (
+	"fmt"
+	"io"
+	"net/http"
+	"net/http/httptest"
+	"strings"
+	"sync/atomic"
+	"testing"
+
+	"github.com/starling-mail/starling/internal/mailstore/blob"
+	"github.com/starling-mail/starling/internal/mailstore/blob/s3"
+	"github.com/starling-mail/starling/mailbox"
+)
+
+// TestBadRequest: a status 400 is an outage only if it concerns the credentials.
+func TestBadRequest(t *testing.T) {
+	for _, c := range []struct {
+		code    string
+		kind    mailbox.Kind
+		refused bool // a node that starts does not wait for the end
+	}{
+		{"ExpiredToken", mailbox.Unavailable, false},
+		{"InvalidToken", mailbox.Unavailable, false},
+		{"TokenRefreshRequired", mailbox.Unavailable, false},
+		{"AuthorizationHeaderMalformed", mailbox.Unavailable, true},
+		{"MissingSecurityHeader", mailbox.Unavailable, true},
+		{"InvalidAccessKeyId", mailbox.Unavailable, true},
+		{"InvalidArgument", mailbox.Other, false},
+		{"InvalidRequest", mailbox.Other, false},
+		{"EntityTooLarge", mailbox.Other, false},
+	} {
+		t.Run(c.code, func(t *testing.T) {
+			t.Parallel()
+			var failing atomic.Bool
+			server := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
+				io.Copy(io.Discard, r.Body)
+				w.Header().Set("X-Amz-Request-Id", "1")
+				if failing.Load() {
+					w.WriteHeader(http.StatusBadRequest)
+					fmt.Fprintf(w, "<Error><Code>%s</Code></Error>", c.code)
+				}
+			}))
+			t.Cleanup(server.Close)
+			o := s3.Options{
+				Endpoint: server.Listener.Addr().String(), Insecure: true, PathStyle: true,
+				Bucket: "mail", Region: "us-east-1", AccessKey: "key", SecretKey: "secret",
+				Retries: 1,
+			}
+			s := open(t, o)
+
+			failing.Store(true)
+			errs := map[string]error{"list": nil}
+			_, errs["put"] = s.Put(t.Context(), blob.NewID(), strings.NewReader("mail"))
+			_, errs["open"] = s.Open(t.Context(), blob.NewID())
+			errs["delete"] = s.Delete(t.Context(), blob.NewID())
+			for _, err := range s.List(t.Context()) {
+				errs["list"] = err
+			}
+			_, errs["open the bucket"] = s3.Open(t.Context(), o)
+			for request, err := range errs {
+				if err == nil || mailbox.KindOf(err) != c.kind || s3.Refused(err) != c.refused {
+					t.Errorf("%s: got %v, of kind %v, refused: %t", request, err, mailbox.KindOf(err), s3.Refused(err))
+				}
+			}
+		})
+	}
+}

@@ -1,0 +1,55 @@
+package postgres
+
+import (
+	"testing"
+
+	"github.com/emersion/go-imap/v2"
+
+	"github.com/starling-mail/starling/internal/mailstore"
+	"github.com/starling-mail/starling/internal/mailstore/records"
+)
+
+// PostgreSQL keeps the plans that it has made for empty tables. With such a plan, reading one
+// message must not read the other messages of the account.
+func TestPlansForEmptyTables(t *testing.T) {
+	s := open(t, Options{Connections: 1})
+	_, inbox := addAccount(t, s, "ada")
+	queries := []stmt{
+		{SQL: bodyQuery, Args: []any{inbox[:], int64(7)}},
+		{SQL: pageQuery(^mailstore.Fields(0), mailstore.Filter{}), Args: []any{inbox[:], []int64{7}, []int64{7}, int64(10)}},
+		{SQL: pageQuery(mailstore.FieldFlags, mailstore.Filter{}), Args: []any{inbox[:], []int64{7}, []int64{7}, int64(10)}},
+	}
+	for _, q := range queries {
+		if err := s.readAll(t.Context(), "plan", []stmt{q}); err != nil {
+			t.Fatal(err)
+		}
+	}
+	d := receiveMail(t, s, mail(1, 1000))
+	defer d.Discard()
+	for range 200 {
+		if _, err := s.Append(t.Context(), inbox, []mailstore.Incoming{{Draft: d}}); err != nil {
+			t.Fatal(err)
+		}
+	}
+	for _, q := range queries {
+		rows := 0
+		q.Scan = func(records.Row) error { rows++; return nil }
+		var read []int64
+		count := stmt{
+			SQL: `SELECT sum(coalesce(idx_tup_fetch, 0) + seq_tup_read)::bigint FROM pg_stat_xact_user_tables WHERE relname IN ('mailboxes', 'messages', 'bodies')`,
+			Scan: func(r records.Row) error {
+				read = append(read, 0)
+				return r.Scan(&read[len(read)-1])
+			},
+		}
+		if err := s.readAll(t.Context(), "count rows", []stmt{count, q, count}); err != nil {
+			t.Fatal(err)
+		}
+		if n := read[1] - read[0]; rows != 1 || n < 2 || n > 3 {
+			t.Errorf("%d rows read for %d rows: %.100s", n, rows, q.SQL)
+		}
+	}
+	if b := body(t, s, inbox, imap.UID(7)); len(b) < 1000 {
+		t.Errorf("body of %d bytes", len(b))
+	}
+}

@@ -1,0 +1,305 @@
+package records
+
+import (
+	"context"
+	"slices"
+	"strings"
+
+	"github.com/emersion/go-imap/v2"
+
+	"github.com/starling-mail/starling/internal/mailstore"
+	"github.com/starling-mail/starling/internal/mailstore/semantics"
+	"github.com/starling-mail/starling/internal/mailstore/sharing"
+	"github.com/starling-mail/starling/mailbox"
+)
+
+// maxNumber limits mailboxes.box, which is a part of the numbers of bodies.
+const maxNumber = 1<<31 - 1
+
+// Create implements mailstore.Mailboxes.
+func (s *Store) Create(
+	ctx context.Context, account mailbox.AccountID, name string, use []imap.MailboxAttr,
+) (mailstore.Info, error) {
+	const op = "create mailbox"
+	var created mailstore.Info
+	if err := s.writeAccount(ctx, op, account, func(t Tx, a Account) (err error) {
+		created, err = s.newMailbox(t, op, a, name, use)
+		if err == nil {
+			_, created.Subscribed, err = subscriptions(t, a, name)
+		}
+		return err
+	}); err != nil {
+		return mailstore.Info{}, err
+	}
+	return created, nil
+}
+
+// NewForInbox adds the mailbox to which a locked account's INBOX is renamed, with copies of the
+// annotations of INBOX.
+func NewForInbox(s *Store, t Tx, op string, a Account, inbox mailbox.ID, name string) (mailbox.ID, error) {
+	b, err := s.newMailbox(t, op, a, name, nil)
+	if err != nil {
+		return b.ID, err
+	}
+	return b.ID, s.annotate(t, op, a, func(have []mailbox.Annotation) []mailbox.Annotation {
+		return semantics.CopyAnnotations(a.ID, have, inbox, b.ID)
+	})
+}
+
+// defaultUse returns the special uses that a new mailbox of an account gets by its name. A public mailbox
+// gets none: a retention rule for the users' Junk must not empty Shared/Junk.
+func (s *Store) defaultUse(t Tx, a Account, name string, taken []imap.MailboxAttr) ([]imap.MailboxAttr, error) {
+	use := semantics.DefaultUse(s.o.DefaultMailboxes, name, taken)
+	if len(use) == 0 {
+		return nil, nil
+	}
+	var owner string
+	err := t.Rows(`SELECT name FROM users WHERE account = $1`, func(r Row) error { return r.Scan(&owner) }, a.Number)
+	if err != nil || owner == sharing.Keeper(owner) {
+		return nil, err
+	}
+	return use, nil
+}
+
+// newMailbox adds an empty mailbox to a locked account and emits EventCreated.
+func (s *Store) newMailbox(t Tx, op string, a Account, name string, use []imap.MailboxAttr) (b mailstore.Info, err error) {
+	if err := mailbox.CheckName(name); err != nil {
+		return b, err
+	}
+	count, taken, uses := 0, false, ""
+	if err := t.Rows(`SELECT name, use FROM mailboxes WHERE account = $1`, func(r Row) error {
+		var n, u string
+		err := r.Scan(&n, &u)
+		count++
+		taken = taken || n == name
+		uses += u + " "
+		return err
+	}, a.Number); err != nil {
+		return b, err
+	}
+	switch {
+	case taken:
+		return b, refuse(mailbox.AlreadyExists, op, "a mailbox of that name exists")
+	case count >= s.o.MaxMailboxes:
+		return b, refuse(mailbox.Limit, op, "too many mailboxes")
+	}
+	if len(use) == 0 {
+		use, err = s.defaultUse(t, a, name, semantics.ParseUse(uses))
+		if err != nil {
+			return b, err
+		}
+	}
+	if use, err = semantics.CheckUse(op, use, semantics.ParseUse(uses)); err != nil {
+		return b, err
+	}
+	if err := t.AddMailbox(op, a, count); err != nil {
+		return b, err
+	}
+	// UIDVALIDITY exceeds all earlier values of the account. It is at least the current time, so
+	// that this remains true even if the last value is lost.
+	const nextValidity = `UPDATE accounts
+		SET uidvalidity = CASE WHEN uidvalidity < $2 THEN $2 ELSE uidvalidity + 1 END
+		WHERE account = $1
+		RETURNING uidvalidity`
+	var validity, number int64
+	if err := t.Rows(nextValidity, Into(&validity), a.Number, t.Now().Unix()); err != nil {
+		return b, err
+	}
+	if err := semantics.CheckUIDValidity(op, validity); err != nil {
+		return b, err
+	}
+	b = mailstore.Info{
+		ID:          mailbox.NewID(),
+		Account:     a.ID,
+		Name:        name,
+		SpecialUse:  use,
+		UIDValidity: uint32(validity),
+		ModSeq:      1,
+		Counts:      mailbox.Counts{UIDNext: 1},
+		RecentFrom:  1,
+	}
+	const insert = `INSERT INTO mailboxes (account, id, name, use, uidvalidity,
+			uidnext, modseq, floor, recent_from,
+			messages, unseen, deleted, size, deleted_size)
+		VALUES ($1, $2, $3, $4, $5,
+			1, 1, 0, 1,
+			0, 0, 0, 0, 0)
+		RETURNING box`
+	if err := t.Rows(insert, Into(&number), a.Number, b.ID[:], name, semantics.FormatUse(use), validity); err != nil {
+		return b, err
+	}
+	if number > maxNumber {
+		return b, refuse(mailbox.Limit, op, "too many mailboxes")
+	}
+	t.Emit(mailbox.Event{Kind: mailbox.EventCreated, Account: a.ID, Mailbox: b.ID, Name: name})
+	return b, nil
+}
+
+// lockMailbox locks a mailbox and its account, and reads name, UIDVALIDITY and UIDNEXT.
+func lockMailbox(t Tx, op string, id mailbox.ID) (a Account, b mailstore.Info, err error) {
+	const lock = `SELECT a.id, m.name, m.uidvalidity, m.uidnext
+		FROM mailboxes m JOIN accounts a ON a.account = m.account
+		WHERE m.id = $1 FOR UPDATE OF m`
+	var validity, next int64
+	if err := t.Rows(lock, Into(ID(b.Account[:]), &b.Name, &validity, &next), id[:]); err != nil {
+		return a, b, err
+	}
+	if b.Account.IsZero() {
+		return a, b, refuse(mailbox.NonExistent, op, "no such mailbox")
+	}
+	b.UIDValidity, b.Counts.UIDNext = uint32(validity), imap.UID(next)
+	a, err = t.Account(op, b.Account)
+	return a, b, err
+}
+
+// AdoptUIDs implements mailstore.UIDAdopter.
+func (s *Store) AdoptUIDs(ctx context.Context, id mailbox.ID, validity uint32, next imap.UID) error {
+	const op = "adopt UIDs"
+	if err := semantics.CheckAdopted(op, validity); err != nil {
+		return err
+	}
+	return s.db.Write(ctx, op, mailbox.AccountID{}, func(t Tx) error {
+		a, b, err := lockMailbox(t, op, id)
+		if err != nil {
+			return err
+		}
+		t.Exec(`UPDATE mailboxes SET uidnext = $2 WHERE id = $1 AND uidnext < $2`, id[:], int64(next))
+		switch {
+		case validity == b.UIDValidity:
+			return nil
+		case b.Counts.UIDNext != 1:
+			return refuse(mailbox.Cannot, op, "the mailbox has had messages under another UIDVALIDITY")
+		}
+		t.Exec(`UPDATE mailboxes SET uidvalidity = $2 WHERE id = $1`, id[:], int64(validity))
+		// No other mailbox of the account may get this UIDVALIDITY.
+		t.Exec(`UPDATE accounts SET uidvalidity = $2 WHERE account = $1 AND uidvalidity < $2`,
+			a.Number, int64(validity))
+		t.Emit(mailbox.Event{Kind: mailbox.EventUIDValidityChanged, Account: a.ID, Mailbox: id, Name: b.Name})
+		return nil
+	})
+}
+
+// Rename implements mailstore.Mailboxes, except for INBOX.
+func (s *Store) Rename(ctx context.Context, account mailbox.AccountID, from, to string) error {
+	const op = "rename mailbox"
+	if err := mailbox.CheckName(to); err != nil {
+		return err
+	}
+	if !Text(from) {
+		return refuse(mailbox.NonExistent, op, "no such mailbox")
+	}
+	return s.db.Write(ctx, op, account, func(t Tx) error {
+		// While the account is locked, no mailbox can be created or renamed. A mailbox that is
+		// created between these two locks is locked out of order. This may cause a deadlock, after
+		// which the transaction is repeated. The names of all mailboxes below from are between
+		// "from/" and "from0", because 0 follows the slash in ASCII.
+		t.Exec(`SELECT 1 FROM mailboxes
+			WHERE account = (SELECT account FROM accounts WHERE id = $1)
+				AND (name = $2 OR name > $2 || '/' AND name < $2 || '0')
+			ORDER BY id FOR UPDATE`, account[:], from)
+		a, err := t.Account(op, account)
+		if err != nil {
+			return err
+		}
+		var all []mailstore.Info
+		columns := func(b *mailstore.Info) []any {
+			b.Account = account
+			return []any{ID(b.ID[:]), &b.Name}
+		}
+		err = t.Rows(`SELECT id, name FROM mailboxes WHERE account = $1 ORDER BY name`, Collect(&all, columns), a.Number)
+		if err != nil {
+			return err
+		}
+		renamed, err := semantics.Rename(op, all, from, to)
+		for _, e := range renamed {
+			t.Exec(`UPDATE mailboxes SET name = $2 WHERE id = $1`, e.Mailbox[:], e.Name)
+		}
+		t.Emit(renamed...)
+		return err
+	})
+}
+
+// Subscribe implements mailstore.Mailboxes.
+func (s *Store) Subscribe(ctx context.Context, account mailbox.AccountID, name string, on bool) error {
+	const op = "subscribe"
+	if on {
+		if err := mailbox.CheckName(name); err != nil {
+			return err
+		}
+	} else if !Text(name) {
+		return nil
+	}
+	return s.writeAccount(ctx, op, account, func(t Tx, a Account) error { return s.subscribe(t, op, a, name, on) })
+}
+
+// subscriptions counts the subscriptions of an account, and reports whether a name is one of them.
+func subscriptions(t Tx, a Account, name string) (count int, have bool, err error) {
+	const query = `SELECT count(*), coalesce(max(CASE WHEN name = $2 THEN 1 ELSE 0 END), 0) = 1
+		FROM subscriptions WHERE account = $1`
+	err = t.Rows(query, Into(&count, &have), a.Number, name)
+	return count, have, err
+}
+
+func (s *Store) subscribe(t Tx, op string, a Account, name string, on bool) error {
+	count, have, err := subscriptions(t, a, name)
+	kind := mailbox.EventUnsubscribed
+	switch {
+	case err != nil || have == on:
+		return err
+	case on && count >= s.o.MaxMailboxes:
+		return refuse(mailbox.Limit, op, "too many subscriptions")
+	case on:
+		kind = mailbox.EventSubscribed
+		t.Exec(`INSERT INTO subscriptions (account, name) VALUES ($1, $2)`, a.Number, name)
+	default:
+		t.Exec(`DELETE FROM subscriptions WHERE account = $1 AND name = $2`, a.Number, name)
+	}
+	t.Emit(mailbox.Event{Kind: kind, Account: a.ID, Name: name})
+	return nil
+}
+
+// AddSubscriptions marks the subscribed mailboxes in a list, which must be sorted by name, and adds
+// subscriptions without a mailbox.
+func AddSubscriptions(list []mailstore.Info, account mailbox.AccountID, names []string) []mailstore.Info {
+	byName := func(i mailstore.Info, name string) int { return strings.Compare(i.Name, name) }
+	boxes := len(list)
+	for _, name := range names {
+		if i, there := slices.BinarySearchFunc(list[:boxes], name, byName); there {
+			list[i].Subscribed = true
+		} else {
+			list = append(list, mailstore.Info{Account: account, Name: name, Subscribed: true})
+		}
+	}
+	slices.SortFunc(list, func(a, b mailstore.Info) int { return byName(a, b.Name) })
+	return list
+}
+
+// KeptMailboxes implements mailstore.Keeper.
+func (s *Store) KeptMailboxes(ctx context.Context, account mailbox.AccountID) (list []mailstore.Info, err error) {
+	const op = "list deleted messages"
+	const query = `SELECT k.id, coalesce(m.name, k.name, '') AS name, k.messages, k.size, k.deleted
+		FROM kept k LEFT JOIN mailboxes m ON m.account = k.account AND m.box = abs(k.box)
+		WHERE k.account = (SELECT account FROM accounts WHERE id = $1) AND k.messages > 0
+		ORDER BY name, k.box`
+	scan := func(r Row) error {
+		i := mailstore.Info{Account: account}
+		var messages, deleted int64
+		err := r.Scan(ID(i.ID[:]), &i.Name, &messages, &i.Counts.Size, &deleted)
+		i.Counts.Messages = uint32(messages)
+		if deleted != 0 {
+			i.Deleted = semantics.Time(deleted, 0)
+		}
+		list = append(list, i)
+		return err
+	}
+	there := false
+	args := []any{account[:]}
+	err = s.db.Read(ctx, op,
+		Statement{SQL: `SELECT true FROM accounts WHERE id = $1`, Args: args, Scan: Into(&there)},
+		Statement{SQL: query, Args: args, Scan: scan},
+	)
+	if err == nil && !there {
+		err = refuse(mailbox.NonExistent, op, "no such account")
+	}
+	return list, err
+}

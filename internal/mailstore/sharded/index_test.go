@@ -1,0 +1,18 @@
+package sharded
+
+import (
+	"testing"
+
+	"github.com/starling-mail/starling/internal/mailstore"
+	"github.com/starling-mail/starling/internal/mailstore/storetest"
+)
+
+func TestIndex(t *testing.T) {
+	storetest.RunIndex(t, func(t *testing.T, o storetest.Options) mailstore.Store {
+		list := shards(t, 2)
+		for i := range list {
+			list[i].Postgres.Publish = o.Publish
+		}
+		return open(t, Options{Shards: list})
+	})
+}

@@ -1,0 +1,328 @@
+package sharded
+
+import (
+	"cmp"
+	"context"
+	"crypto/sha256"
+	"encoding/binary"
+	"errors"
+	"slices"
+	"strings"
+	"sync"
+
+	"github.com/starling-mail/starling/internal/mailstore"
+	"github.com/starling-mail/starling/internal/mailstore/postgres"
+	"github.com/starling-mail/starling/mailbox"
+)
+
+// User implements mailstore.Users.
+func (s *Store) User(ctx context.Context, name string) (u mailbox.User, err error) {
+	if err := s.onUser(ctx, name, func(store *postgres.Store) (_ mailbox.AccountID, err error) {
+		u, err = store.User(ctx, name)
+		return u.Account, err
+	}); err != nil {
+		return mailbox.User{}, err
+	}
+	return u, nil
+}
+
+// Recipient implements mailstore.RecipientFinder.
+func (s *Store) Recipient(ctx context.Context, name string) (r mailstore.Recipient, err error) {
+	err = s.onUser(ctx, name, func(store *postgres.Store) (_ mailbox.AccountID, err error) {
+		r, err = store.Recipient(ctx, name)
+		s.routes.addBoxes(mailstore.Info{ID: r.Inbox, Account: r.User.Account})
+		return r.User.Account, err
+	})
+	if mailbox.KindOf(err) != mailbox.NonExistent {
+		return r, err
+	}
+	// The first shard notices if the directory has lost rows.
+	_, doubt := s.main().Recipient(ctx, name)
+	return r, cmp.Or(doubt, err)
+}
+
+// onUser finds the account of a name in the directory, and calls f with the account's shard. f
+// returns the account that has the name there.
+func (s *Store) onUser(ctx context.Context, name string, f func(*postgres.Store) (mailbox.AccountID, error)) error {
+	const op = "find user"
+	ask := func(account mailbox.AccountID) error {
+		return s.on(ctx, op, account, func(store *postgres.Store) error {
+			found, err := f(store)
+			if err == nil && found != account { // the name now belongs to another account on this shard
+				return noUser(op)
+			}
+			return err
+		})
+	}
+	if account, ok := s.routes.names.get(name); ok {
+		if err := ask(account); !missing(err) {
+			return err
+		}
+		s.routes.names.forget(name)
+	}
+	p, err := s.directory().FindName(ctx, name)
+	if err == nil {
+		_, err = s.shardAt(ctx, op, p)
+	}
+	if err == nil {
+		err = ask(p.Account)
+	}
+	if mailbox.KindOf(err) == mailbox.NonExistent {
+		return noUser(op)
+	}
+	if err == nil {
+		s.routes.names.put(name, p.Account)
+	}
+	return err
+}
+
+func noUser(op string) error {
+	return refuse(mailbox.NonExistent, op, "no such user")
+}
+
+// UserList implements mailstore.Users. It needs all shards.
+func (s *Store) UserList(ctx context.Context) ([]mailbox.User, error) {
+	const op = "list users"
+	lists, errs := make([][]mailbox.User, len(s.shards)), make([]error, len(s.shards))
+	var asking sync.WaitGroup
+	for i, sh := range s.shards {
+		asking.Go(func() {
+			lists[i], errs[i] = ask(sh, op, func(store *postgres.Store) ([]mailbox.User, error) {
+				return store.UserList(ctx)
+			})
+		})
+	}
+	asking.Wait()
+	if err := errors.Join(errs...); err != nil {
+		return nil, err
+	}
+	all := slices.Concat(lists...)
+	slices.SortFunc(all, func(a, b mailbox.User) int { return strings.Compare(a.Name, b.Name) })
+	// A user who was moved meanwhile may have been found on both shards.
+	return slices.CompactFunc(all, func(a, b mailbox.User) bool { return a.Account == b.Account }), nil
+}
+
+// choose returns the shard for a new account, by rendezvous hashing. All shards that accept new
+// accounts get an equal share of them.
+func (s *Store) choose(account mailbox.AccountID) (*shard, error) {
+	open := slices.DeleteFunc(slices.Clone(s.shards), func(sh *shard) bool { return sh.Closed })
+	if len(open) == 0 {
+		return nil, refuse(mailbox.Limit, "add user", "no shard takes new accounts")
+	}
+	return slices.MaxFunc(open, func(a, b *shard) int { return cmp.Compare(a.score(account), b.score(account)) }), nil
+}
+
+// score returns the weight of the shard for an account. The shard with the highest weight wins.
+func (sh *shard) score(account mailbox.AccountID) uint64 {
+	sum := sha256.Sum256(append(account[:], sh.Name...))
+	return binary.BigEndian.Uint64(sum[:])
+}
+
+// AddUser implements mailstore.Users. The directory's entry is written before the account and
+// confirmed after it. If a crash prevents the confirmation, adding the user again continues from
+// there.
+func (s *Store) AddUser(ctx context.Context, u mailbox.User, boxes []mailstore.NewMailbox) (mailbox.User, error) {
+	const op = "add user"
+	account := mailbox.NewAccountID()
+	sh, err := s.choose(account)
+	if err != nil {
+		return mailbox.User{}, err
+	}
+	if _, err := sh.get(op); err != nil {
+		return mailbox.User{}, err
+	}
+	p := postgres.Place{Account: account, UserName: u.Name, Shard: sh.Name}
+	d := s.directory()
+	if err := s.finishRemoval(ctx, u.Name); err != nil {
+		return mailbox.User{}, err
+	}
+	if p, err = d.Add(ctx, p, u.Aliases); err != nil {
+		return mailbox.User{}, err
+	}
+	store, err := s.openStore(op, p.Shard)
+	if err != nil {
+		return mailbox.User{}, err
+	}
+	// If the IDs differ, an earlier AddUser or RestoreUser with this name was interrupted. If it
+	// was RestoreUser, the removed account stays removed, and the new user gets another account.
+	if p.Account != account {
+		restoring, err := store.HasRemoved(ctx, p.Account)
+		if restoring {
+			err = d.Abandon(ctx, p.Account)
+		}
+		if err != nil {
+			return mailbox.User{}, err
+		}
+		if restoring {
+			return s.AddUser(ctx, u, boxes)
+		}
+	}
+	u.Account = p.Account
+	added, err := store.AddAccount(ctx, u, boxes)
+	switch mailbox.KindOf(err) {
+	case mailbox.AlreadyExists: // perhaps only the confirmation is missing
+		if old, e := store.User(ctx, u.Name); e == nil && old.Account == p.Account {
+			err = errors.Join(err, d.Settle(ctx, p.Account, old.Aliases))
+		}
+	case mailbox.Unknown, mailbox.Unavailable:
+	default:
+		if err != nil {
+			err = errors.Join(err, d.Abandon(ctx, p.Account)) // removes the directory's entry of the refused user
+		}
+	}
+	if err != nil {
+		return mailbox.User{}, err
+	}
+	if err := d.Settle(ctx, p.Account, added.Aliases); err != nil {
+		if mailbox.KindOf(err) == mailbox.NonExistent { // another process has removed the unconfirmed user
+			// By account, because the name may belong to another user now.
+			err = errors.Join(err, store.RemoveAccount(ctx, p.Account))
+		}
+		return mailbox.User{}, &mailbox.Error{Kind: mailbox.Unknown, Op: op, Err: err}
+	}
+	return added, nil
+}
+
+// UpdateUser implements mailstore.Users. It claims new names before the change, and releases old
+// ones after it. If a crash prevents the second step, the next change of the user completes it.
+func (s *Store) UpdateUser(ctx context.Context, name string, c mailbox.UserChange) error {
+	const op = "change user"
+	d := s.directory()
+	p, err := s.placeOf(ctx, op, name)
+	if err != nil {
+		return err
+	}
+	now := name
+	var names []string
+	if c.Aliases != nil {
+		names = append(names, *c.Aliases...)
+	}
+	if c.Name != nil {
+		now = *c.Name
+		names = append(names, now)
+	}
+	if len(names) > 0 {
+		if err := d.Claim(ctx, p.Account, names); err != nil {
+			return err
+		}
+	}
+	err = s.on(ctx, op, p.Account, func(store *postgres.Store) error { return store.UpdateUser(ctx, name, c) })
+	if mailbox.KindOf(err) == mailbox.NonExistent && now != name { // perhaps the shard knows the new name already
+		if u, e := s.User(ctx, now); e == nil && u.Account == p.Account {
+			err = nil
+		}
+	}
+	if err != nil || c.Aliases == nil && c.Name == nil {
+		return err
+	}
+	u, err := s.User(ctx, now)
+	if err == nil {
+		err = d.Rename(ctx, p.Account, u.Name, u.Aliases)
+	}
+	if err != nil {
+		return &mailbox.Error{Kind: mailbox.Unknown, Op: op, Err: err}
+	}
+	return nil
+}
+
+// RenewPassword implements mailstore.Users.
+func (s *Store) RenewPassword(ctx context.Context, name, old, renewed string) error {
+	const op = "renew password"
+	p, err := s.placeOf(ctx, op, name)
+	if err != nil {
+		return err
+	}
+	return s.on(ctx, op, p.Account, func(store *postgres.Store) error {
+		return store.RenewPassword(ctx, name, old, renewed)
+	})
+}
+
+// placeOf returns the directory's entry of the user with this name, which must not be an alias.
+func (s *Store) placeOf(ctx context.Context, op, name string) (postgres.Place, error) {
+	p, err := s.findName(ctx, name)
+	if mailbox.KindOf(err) == mailbox.NonExistent || err == nil && (p.UserName != name || p.State == postgres.Removing) {
+		return p, noUser(op)
+	}
+	return p, err
+}
+
+// findName returns the directory's entry of the account with this name or alias. If the name is an
+// alias in the directory, but the user's own name in the shard, then a renaming was interrupted,
+// and findName completes it.
+func (s *Store) findName(ctx context.Context, name string) (postgres.Place, error) {
+	p, err := s.directory().FindName(ctx, name)
+	if err != nil || p.UserName == name || p.State != postgres.Settled {
+		return p, err
+	}
+	u, err := s.User(ctx, name)
+	if err == nil && u.Name == name && u.Account == p.Account {
+		p.UserName = name
+		err = s.directory().Rename(ctx, p.Account, u.Name, u.Aliases)
+	}
+	return p, err
+}
+
+// RemoveUser implements mailstore.Users. It first marks the user as removed in the directory. From
+// then on, all requests to the directory treat the user as removed. If RemoveUser fails after that,
+// the removal can be completed by removing the user again, or by adding another user with this
+// name.
+func (s *Store) RemoveUser(ctx context.Context, name string) error {
+	p, err := s.findName(ctx, name)
+	if mailbox.KindOf(err) == mailbox.NonExistent || err == nil && p.UserName != name {
+		return noUser("remove user")
+	}
+	if err != nil {
+		return err
+	}
+	if err := s.directory().Remove(ctx, p.Account); err != nil {
+		return err
+	}
+	p.State = postgres.Removing
+	existed, err := s.remove(ctx, p)
+	if err == nil && !existed {
+		err = noUser("remove user")
+	}
+	return err
+}
+
+// remove completes the work of RemoveUser, and reports whether the account existed.
+func (s *Store) remove(ctx context.Context, p postgres.Place) (existed bool, err error) {
+	const op = "remove user"
+	store, err := s.openStore(op, p.Shard)
+	if err != nil {
+		return false, err
+	}
+	if existed, err = store.Holds(ctx, p.Account); err != nil {
+		return false, err
+	}
+	if existed {
+		if err := store.RemoveAccount(ctx, p.Account); err != nil && mailbox.KindOf(err) != mailbox.NonExistent {
+			return existed, err
+		}
+	}
+	s.routes.accounts.forget(p.Account)
+	return existed, s.directory().Forget(ctx, p.Account)
+}
+
+// finishRemoval completes an interrupted removal of the user with this name, which frees the name.
+func (s *Store) finishRemoval(ctx context.Context, name string) error {
+	p, err := s.directory().FindName(ctx, name)
+	switch {
+	case mailbox.KindOf(err) == mailbox.NonExistent:
+		return nil
+	case err != nil || p.State != postgres.Removing:
+		return err
+	}
+	_, err = s.remove(ctx, p)
+	return err
+}
+
+// WriteUsers implements mailstore.UserBatcher.
+func (s *Store) WriteUsers(ctx context.Context, list []mailbox.UserWrite, boxes []mailstore.NewMailbox) error {
+	return mailstore.WriteEach(ctx, s, list, boxes)
+}
+
+// RecordLogins implements mailstore.Users. Each shard records the logins of its users.
+func (s *Store) RecordLogins(ctx context.Context, logins map[string]mailbox.LastLogin) error {
+	return s.each("record logins", func(store *postgres.Store) error { return store.RecordLogins(ctx, logins) })
+}

@@ -1,0 +1,163 @@
+package upstream
+
+import (
+	"context"
+	"errors"
+	"net"
+	"net/netip"
+	"slices"
+	"strings"
+	"sync"
+	"testing"
+	"time"
+
+	"github.com/rs/zerolog"
+
+	"github.com/starling-mail/starling/internal/proxy/imapclient"
+	"github.com/starling-mail/starling/internal/testsupport/imaptest"
+	"github.com/starling-mail/starling/mailbox"
+)
+
+// A fleet has many servers of one backend, and the clients that are logged in. It fails the test if a
+// user ever has connections to two servers.
+type fleet struct {
+	*testStore
+	servers map[string]*scriptedServer // by address
+
+	mu      sync.Mutex
+	places  map[string]Place // by user
+	asked   []Question
+	users   map[*imaptest.Conn]string // "user server" of each connection after its login
+	logins  map[mailbox.AccountID]int
+	refuses string // a password that all servers refuse
+}
+
+func newFleet(t *testing.T, names string, change func(*ServerOptions)) *fleet {
+	f := &fleet{servers: map[string]*scriptedServer{}, places: map[string]Place{}, users: map[*imaptest.Conn]string{}, logins: map[mailbox.AccountID]int{}}
+	for name := range strings.FieldsSeq(names) {
+		s := newLoginServer(t, "IDLE", nil)
+		usual := s.reply
+		s.reply = func(command string) string {
+			if user, ok := strings.CutPrefix(command, "LOGIN "); ok {
+				return f.loggedIn(s.speaker, name, user)
+			}
+			return usual(command)
+		}
+		s.idles = map[*imaptest.Conn]string{}
+		f.servers[name+":143"] = s
+	}
+	o := options(&imapclient.Dialer{Addr: "home:143", Security: imapclient.Plain, Limits: imapclient.DefaultLimits(), Timeouts: imapclient.DefaultTimeouts(), Connect: f.connect})
+	o.Locate = f.locate
+	if change != nil {
+		change(&o)
+	}
+	f.testStore = &testStore{T: t}
+	f.Store = Open(StoreOptions{Servers: []ServerOptions{o}, Log: zerolog.Nop(), Spool: SpoolOptions{Dir: t.TempDir()}, LogOut: f.logOut})
+	t.Cleanup(func() { f.must(f.Store.Close()) })
+	return f
+}
+
+func (f *fleet) connect(ctx context.Context, network, addr string) (net.Conn, error) {
+	s := f.servers[addr]
+	if s == nil {
+		return nil, errors.New("no such host")
+	}
+	nc, err := s.connect(ctx, network, addr)
+	if err != nil {
+		return nil, err
+	}
+	c := nc.(*imaptest.Conn)
+	ended := c.Ended
+	c.Ended = func() {
+		ended()
+		f.mu.Lock()
+		defer f.mu.Unlock()
+		delete(f.users, c)
+	}
+	return nc, nil
+}
+
+func (f *fleet) loggedIn(c *imaptest.Conn, server, login string) string {
+	f.mu.Lock()
+	defer f.mu.Unlock()
+	user, password, _ := strings.Cut(strings.ToLower(login), " ")
+	if strings.Trim(password, `"`) == f.refuses {
+		return "$ NO [AUTHENTICATIONFAILED] no\n"
+	}
+	for _, other := range f.users {
+		if u, at, _ := strings.Cut(other, " "); u == user && at != server {
+			f.Errorf("%s has connections to the servers %s and %s", user, at, server)
+		}
+	}
+	f.users[c] = user + " " + server
+	return ""
+}
+
+func (f *fleet) locate(_ context.Context, q Question) (Place, error) {
+	f.mu.Lock()
+	defer f.mu.Unlock()
+	f.asked = append(f.asked, q)
+	p, ok := f.places[q.User]
+	if !ok {
+		return p, errors.New("the source is down")
+	}
+	return p, nil
+}
+
+// at sets the server of a user.
+func (f *fleet) at(user, server string) {
+	f.mu.Lock()
+	defer f.mu.Unlock()
+	f.places[user] = Place{Address: server + ":143", Security: imapclient.Plain}
+}
+
+// questions returns the number of questions since the last call.
+func (f *fleet) questions() int {
+	f.mu.Lock()
+	defer f.mu.Unlock()
+	n := len(f.asked)
+	f.asked = nil
+	return n
+}
+
+// logOut ends the clients of an account after some time, as imapserver does.
+func (f *fleet) logOut(id mailbox.AccountID) {
+	f.mu.Lock()
+	n := f.logins[id]
+	f.logins[id] = 0
+	f.mu.Unlock()
+	for range n {
+		time.AfterFunc(300*time.Millisecond, func() { f.EndLogin(id) })
+	}
+}
+
+func (f *fleet) client(user, password string) (mailbox.AccountID, error) {
+	u, err := f.Verify(f.Context(), netip.MustParseAddr("192.0.2.7"), strings.ToLower(user), Credentials{User: user, Password: password})
+	if err == nil {
+		f.mu.Lock()
+		f.logins[u.Account]++
+		f.mu.Unlock()
+	}
+	return u.Account, err
+}
+
+func (f *fleet) leave(id mailbox.AccountID) {
+	f.mu.Lock()
+	n := f.logins[id]
+	f.logins[id] = max(n-1, 0)
+	f.mu.Unlock()
+	if n > 0 {
+		f.EndLogin(id)
+	}
+}
+
+// connections returns the connections with a login, as "user server".
+func (f *fleet) connections() (list []string) {
+	f.mu.Lock()
+	defer f.mu.Unlock()
+	for _, at := range f.users {
+		list = append(list, strings.ReplaceAll(at, `"`, ""))
+	}
+	slices.Sort(list)
+	return slices.Compact(list)
+}

@@ -1,0 +1,186 @@
+package upstream
+
+import (
+	"math/rand/v2"
+	"slices"
+	"strings"
+	"sync"
+	"time"
+
+	"github.com/starling-mail/starling/internal/format/changeform"
+	"github.com/starling-mail/starling/internal/format/nodemsg"
+	"github.com/starling-mail/starling/internal/proxy/upstream/watch"
+	"github.com/starling-mail/starling/mailbox"
+)
+
+// maxHints limits the users in one request of an older node.
+const maxHints = 1024
+
+// Hint says that a user may have new mail. All nodes then check the user's watched mailboxes at
+// once, instead of waiting for the server's report. Hint does not wait. Nodes of older versions
+// ignore it.
+func (s *Store) Hint(user string) {
+	if s.isAlone() {
+		s.hintHere(user)
+		return
+	}
+	var events []mailbox.Event
+	for _, name := range hintedNames(user) {
+		events = append(events, deliveryHint(name))
+	}
+	sent := s.sendHints(events)
+	if !sent || s.o.Listen == nil {
+		s.hintHere(user)
+	}
+}
+
+func deliveryHint(name string) mailbox.Event {
+	return mailbox.ChangeEvent(changeform.DeliveryHint(hintKey(name), rand.Uint64()))
+}
+
+// isAlone reports whether the node is in no cluster. Events may reach nodes that take no requests.
+func (s *Store) isAlone() bool {
+	_, alone := s.o.Peers.(watch.Alone)
+	return alone
+}
+
+// hintedNames returns the names of the users that a hint may mean, in lower case. A server with one
+// domain may let the recipient of an address log in without it.
+func hintedNames(user string) []string {
+	user = strings.ToLower(user)
+	if localPart, _, hasDomain := strings.Cut(user, "@"); hasDomain {
+		return []string{user, localPart}
+	}
+	return []string{user}
+}
+
+// hintKey returns the made-up account whose events are the hints for a name. As events, hints reach
+// only the nodes with an interest in them at once.
+func hintKey(name string) mailbox.AccountID { return hash("starling hint", name) }
+
+// sendHints publishes hints for all nodes, including this one. It reports whether it could.
+func (s *Store) sendHints(events []mailbox.Event) bool {
+	send := s.o.Hints
+	if send == nil && len(s.o.Peers.Others()) > 0 {
+		send = s.o.Publish
+	}
+	if send == nil {
+		return false
+	}
+	send(events)
+	return true
+}
+
+// hintHere hints at the accounts on this node.
+func (s *Store) hintHere(user string) {
+	for _, name := range hintedNames(user) {
+		for _, a := range s.hints.find(name) {
+			a.hint()
+		}
+	}
+}
+
+// listen passes the events of the account, and the hints for its user, to a until stop is called.
+func (a *accountWatcher) listen() (stop func()) {
+	o := &a.store.o
+	if o.Listen == nil {
+		return func() {}
+	}
+	var stops []func()
+	if !a.store.isAlone() {
+		onHint := func([]mailbox.Event) { a.hint() }
+		ignoreLoss := func() {} // the listener of the account learns of it too
+		for _, name := range a.session.userNames() {
+			stops = append(stops, o.Listen(hintKey(name), onHint, ignoreLoss))
+		}
+	}
+	stops = append(stops, o.Listen(a.session.id, a.onEvents, a.checkAll))
+	return func() {
+		for _, stop := range stops {
+			stop()
+		}
+	}
+}
+
+// answerHints handles the hints of release 0.5.0, which sends them as requests.
+func (s *Store) answerHints(p *nodemsg.Reader) ([]byte, error) {
+	var users []string
+	for p.Len() > 0 {
+		user := p.Text()
+		if p.Err() != nil || len(users) == maxHints {
+			return nil, nodemsg.ErrMalformed
+		}
+		users = append(users, user)
+	}
+	for _, user := range users {
+		s.hintHere(user)
+	}
+	return nil, nil
+}
+
+func (a *accountWatcher) hint() {
+	a.session.Hint()
+	a.checkAllBy(resyncRequest{urgency: urgent, hinted: true})
+}
+
+// checkAll checks all watched mailboxes of the session. Most mail goes to INBOX, so its watcher resyncs
+// at once, like all watchers with a connection. The remaining mailboxes are polled.
+func (a *accountWatcher) checkAll() { a.checkAllBy(resyncRequest{urgency: urgent}) }
+
+// checkAllBy is checkAll with the request for the watchers.
+func (a *accountWatcher) checkAllBy(r resyncRequest) {
+	a.mu.Lock()
+	defer a.mu.Unlock()
+	poll := len(a.subscribers) > 0
+	for _, m := range a.members {
+		if m.name != mailbox.Inbox && a.polls(m) {
+			poll = true
+		} else {
+			m.request(r)
+		}
+	}
+	if poll {
+		a.pollAt(time.Now())
+	}
+}
+
+// userNames returns the names by which a hint may mean the account, in lower case.
+func (sess *session) userNames() []string {
+	names := []string{strings.ToLower(sess.account.loginName), strings.ToLower(sess.account.user), strings.ToLower(sess.Name())}
+	slices.Sort(names)
+	return slices.Compact(names)
+}
+
+// A hintRouter finds the watched accounts on this node that a hint means. The zero value is ready.
+type hintRouter struct {
+	mu      sync.Mutex
+	watched map[string][]*accountWatcher // by each name of the user, in lower case
+}
+
+func (r *hintRouter) register(a *accountWatcher) {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	if r.watched == nil {
+		r.watched = map[string][]*accountWatcher{}
+	}
+	for _, name := range a.session.userNames() {
+		r.watched[name] = append(r.watched[name], a)
+	}
+}
+
+func (r *hintRouter) unregister(a *accountWatcher) {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	for _, name := range a.session.userNames() {
+		r.watched[name] = slices.DeleteFunc(r.watched[name], func(other *accountWatcher) bool { return other == a })
+		if len(r.watched[name]) == 0 {
+			delete(r.watched, name)
+		}
+	}
+}
+
+func (r *hintRouter) find(name string) []*accountWatcher {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	return slices.Clone(r.watched[name])
+}

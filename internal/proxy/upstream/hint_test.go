@@ -1,0 +1,50 @@
+package upstream
+
+import (
+	"testing"
+
+	"github.com/emersion/go-imap/v2"
+
+	"github.com/starling-mail/starling/internal/format/nodemsg"
+)
+
+// TestHintRequests checks that a node refuses malformed and oversized requests.
+func TestHintRequests(t *testing.T) {
+	s := Open(StoreOptions{})
+	defer s.Close()
+	full := []byte{nodemsg.Hint}
+	for range maxHints {
+		full = appendText(full, "ada")
+	}
+	if _, err := s.Answer(t.Context(), "other", full); err != nil {
+		t.Error(err)
+	}
+	for name, request := range map[string][]byte{"too many": appendText(full, "bob"), "cut off": {nodemsg.Hint, 5, 'a'}} {
+		if _, err := s.Answer(t.Context(), "other", request); err == nil {
+			t.Errorf("%s: no error", name)
+		}
+	}
+}
+
+// TestPersonalNames checks which mailboxes are left to NOTIFY.
+func TestPersonalNames(t *testing.T) {
+	spaces := func(prefix string) []imap.NamespaceDescriptor { return []imap.NamespaceDescriptor{{Prefix: prefix}} }
+	dovecot := &session{spaces: &imap.NamespaceData{Personal: spaces(""), Other: spaces("shared/"), Shared: spaces("Public/")}}
+	cyrus := &session{spaces: &imap.NamespaceData{Personal: spaces("INBOX/"), Other: spaces("user/"), Shared: spaces("")}}
+	for _, c := range []struct {
+		session  *session
+		name     string
+		personal bool
+	}{
+		{dovecot, "Work", true}, {dovecot, "shared/bob/Work", false}, {dovecot, "Public/News", false},
+		{cyrus, "INBOX", true}, {cyrus, "INBOX/Work", true}, {cyrus, "user/bob", false}, {cyrus, "News", false},
+		{new(session), "Work", true},
+	} {
+		same(t, c.name, c.session.isPersonal(c.name), c.personal)
+	}
+}
+
+// appendText appends a user's name to a request.
+func appendText(request []byte, name string) []byte {
+	return append(append(request, byte(len(name))), name...)
+}

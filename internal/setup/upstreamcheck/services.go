@@ -1,0 +1,108 @@
+package upstreamcheck
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"net/textproto"
+	"os"
+	"slices"
+	"strings"
+
+	"github.com/starling-mail/starling/internal/auth"
+	"github.com/starling-mail/starling/internal/config"
+	"github.com/starling-mail/starling/internal/proxy"
+	"github.com/starling-mail/starling/internal/proxy/passthrough"
+)
+
+// services tries the protocols other than IMAP. One that fails is a fault, since IMAP is usable.
+func (k *check) services(ctx context.Context) {
+	systemName, _ := os.Hostname()
+	hostname := cmp.Or(k.config.Server.Hostname, systemName, "localhost")
+	for _, service := range []passthrough.Service{passthrough.POP3, passthrough.ManageSieve, passthrough.Submission} {
+		protocol := string(service)
+		if !k.hasService(protocol, k.upstream.Service(protocol)) {
+			continue
+		}
+		trial, err := k.router.TryService(ctx, k.opts.Login, service, k.route.Address, hostname)
+		k.reportTrial(protocol, trial, "accepts the login", err)
+		if service == passthrough.Submission && k.refusesRightPassword(err) {
+			k.advise("IMAP accepts this password. Only if Postfix has no passwords, as behind nginx, " +
+				"add -o smtpd_discard_ehlo_keywords=auth to the service in master.cf that only the nodes use, " +
+				"and list the nodes in its smtpd_authorized_xclient_hosts (docs/guides/protocols.md#logins)")
+		}
+		// With login = "oauth", wrong passwords never reach the server.
+		if err == nil && !trial.LearnsAddress && k.upstream.Login != config.LoginOAuth {
+			k.advise("%s does not offer XCLIENT to this node, so it counts the wrong passwords of all clients "+
+				"together, and password guessing can lock everybody out. %s", trial.Address, passthrough.DistrustRemedy(service))
+		}
+	}
+	if k.hasService(config.ProtocolLMTP, k.upstream.LMTP) {
+		trial, err := k.router.TryDelivery(ctx, k.opts.Login.Name, k.route.Address, hostname)
+		k.reportTrial(config.ProtocolLMTP, trial, "accepts the recipient; no message was sent", err)
+		k.checkRecipientDomain(ctx, hostname, err)
+	}
+	isPool := len(k.target.Upstream.Servers) > 1 // k.upstream has only the user's server
+	if isPool && k.upstream.LMTP == "" {
+		k.advise("mail for a pool must go through the nodes, or one server stores a user's mail while another has it open: " +
+			"set lmtp in the [[upstream]], and let the MTA deliver to the nodes (docs/guides/protocols.md#lmtp)")
+	}
+}
+
+// refusesRightPassword reports whether err is a service's own refusal of a password that IMAP has accepted.
+func (k *check) refusesRightPassword(err error) bool {
+	imapWorks := slices.Contains(k.working, config.ProtocolIMAP)
+	usesToken := k.opts.Login.Token != "" || k.upstream.Login == config.LoginOAuth
+	refused := errors.Is(err, auth.ErrCredentials) && passthrough.Answer(err) != ""
+	return imapWorks && !usesToken && refused
+}
+
+// checkRecipientDomain finds a backend that knows its users only without their domain, as with system
+// users. Their logins work, but an MTA always names a domain. refusal is the result for the login name.
+func (k *check) checkRecipientDomain(ctx context.Context, hostname string, refusal error) {
+	const remedy = "set strip_domain = true in the [[upstream]], or auth_username_format = %Ln in Dovecot"
+	name := k.opts.Login.Name
+	hasDomain := strings.Contains(name, "@")
+	switch {
+	case k.upstream.StripDomain:
+	case hasDomain && isUnknownRecipient(refusal):
+		k.advise("if the backend's LMTP service knows its users without a domain, %s", remedy)
+	case !hasDomain && refusal == nil:
+		_, err := k.router.TryDelivery(ctx, name+"@"+hostname, k.route.Address, hostname)
+		if isUnknownRecipient(err) {
+			k.advise("LMTP accepts %s, but refuses %[1]s@%s. Your MTA sends recipients with their domain, so mail bounces "+
+				"unless the backend knows that domain. For system users, %s", name, hostname, remedy)
+		}
+	}
+}
+
+// isUnknownRecipient reports whether err is the usual reply for an unknown user (RFC 5321 §4.2.3).
+func isUnknownRecipient(err error) bool {
+	const mailboxUnavailable = 550
+	reply, ok := errors.AsType[*textproto.Error](err)
+	return ok && reply.Code == mailboxUnavailable
+}
+
+// hasService reports whether the backend has an address for a protocol. It mentions a listener that
+// lacks one.
+func (k *check) hasService(protocol, address string) bool {
+	listens := slices.ContainsFunc(k.config.Listen, func(l config.Listen) bool { return strings.TrimSuffix(l.Protocol, "s") == protocol })
+	if address == "" && listens {
+		k.say(protocol, "not tried: the [[upstream]] has no %s setting, so the listener refuses its users", protocol)
+	}
+	return address != ""
+}
+
+func (k *check) reportTrial(protocol string, trial proxy.Trial, success string, err error) {
+	if err != nil {
+		k.say(protocol, "%s fails: %v", cmp.Or(trial.Address, "the lookup"), err)
+		k.fault("%s does not work", protocol)
+		if errors.Is(err, context.DeadlineExceeded) || errors.Is(err, os.ErrDeadlineExceeded) {
+			k.advise("the service hangs, or %s in the [[upstream]] has the wrong port: "+
+				"Starling uses implicit TLS only for the ports 995 and 465", protocol)
+		}
+		return
+	}
+	k.say(protocol, "%s %s", trial.Address, success)
+	k.working = append(k.working, protocol)
+}

@@ -1,0 +1,419 @@
+package status
+
+import (
+	"cmp"
+	"crypto/tls"
+	"crypto/x509"
+	"errors"
+	"fmt"
+	"net"
+	"slices"
+	"strings"
+	"time"
+
+	"github.com/starling-mail/starling/internal/proxy/health"
+	"github.com/starling-mail/starling/internal/telemetry/clientstage"
+)
+
+// A Backend is the state of a server of a backend.
+type Backend struct {
+	Name string `json:"name"` // UPSTREAM/ADDRESS
+	// Services has protocols such as "imap" and "lmtp". It is empty if only a lookup has named the
+	// server, or if the nodes are too old to tell.
+	Services []string `json:"services,omitempty"`
+	// State is "ok", the worst problem ("unreachable", "failing", "at limit", "slow"), or the
+	// decision of an administrator ("draining", "down").
+	State string `json:"state"`
+	// Users counts the users who are logged in there. If a node has more than maxNames of them, those
+	// with clients on several nodes count more than once.
+	Users int `json:"users"`
+	// Names has the users in a Report, unless they are too many. A Summary leaves them out.
+	Names []string `json:"names,omitempty"`
+	// Response is the median of the latest response times on the slowest node; 0 if there are none.
+	Response Seconds `json:"response_seconds,omitempty"`
+}
+
+// The values of Backend.State.
+const (
+	BackendOK       = "ok"
+	backendDraining = "draining"
+	backendDown     = "down"
+)
+
+// backendStates has the values of Backend.State, the worst last.
+var backendStates = []string{BackendOK, backendDraining, backendDown, "slow", "at limit", "failing", "unreachable"}
+
+// stateOfKind has the Backend.State for each kind of problem that has one.
+var stateOfKind = map[Kind]string{
+	BackendSlow:        "slow",
+	BackendStuck:       "slow",
+	UsersFailing:       "failing",
+	UserLimit:          "at limit",
+	BackendFull:        "at limit",
+	BackendFailing:     "failing",
+	BackendUnreachable: "unreachable",
+}
+
+// Faulty reports whether the state is a problem.
+func (b Backend) Faulty() bool { return badness(b.State) > badness(backendDown) }
+
+func badness(state string) int { return slices.Index(backendStates, state) }
+
+func worse(a, b string) string {
+	if badness(b) > badness(a) {
+		return b
+	}
+	return a
+}
+
+const (
+	// maxBackends limits the servers in a report, since a lookup can name thousands.
+	maxBackends = 100
+	// maxNames keeps a report small, which the console requests every two seconds.
+	maxNames = 200
+)
+
+// describeBackends returns the states of the servers, those with problems first.
+func describeBackends(facts []BackendFacts) []Backend {
+	var list []Backend
+	for i := range facts {
+		b := &facts[i]
+		state := cmp.Or(b.Decided, BackendOK)
+		for _, p := range backendProblems(b) {
+			if !p.Isolated {
+				state = worse(state, stateOfKind[p.Kind])
+			}
+		}
+		one := Backend{Name: b.name(), State: state, Users: len(b.Users), Response: Seconds(b.Symptoms.Response.Seconds())}
+		one.Services = protocolsOf(b.Services...)
+		if state == stateOfKind[BackendUnreachable] {
+			one.Response = 0 // it is from before the outage
+		}
+		if len(b.Users) <= maxNames {
+			one.Names = b.Users
+		}
+		list = append(list, one)
+	}
+	return worstBackends(list)
+}
+
+func worstBackends(list []Backend) []Backend {
+	slices.SortFunc(list, func(a, b Backend) int {
+		return cmp.Or(cmp.Compare(badness(b.State), badness(a.State)), cmp.Compare(a.Name, b.Name))
+	})
+	return list[:min(len(list), maxBackends)]
+}
+
+func (c *checker) checkBackends() {
+	deadHosts := make(map[string]bool)
+	failing := make(map[string][]health.Service) // by host
+	for i := range c.Backends {
+		b := &c.Backends[i]
+		for _, s := range b.statuses() {
+			failing[b.host()] = append(failing[b.host()], s.Service)
+		}
+		if slices.ContainsFunc(backendProblems(b), isUnreachable) && b.failsFor(health.IMAP) {
+			deadHosts[b.host()] = true
+		}
+	}
+	inUse := make(map[string]bool) // by pool
+	for i := range c.Backends {
+		b := &c.Backends[i]
+		problems := backendProblems(b)
+		if deadHosts[b.host()] && !b.failsFor(health.IMAP) {
+			problems = slices.DeleteFunc(problems, isUnreachable) // one problem is enough for all ports
+		}
+		for _, p := range problems {
+			if deadHosts[b.host()] && isUnreachable(p) {
+				p.protocols = protocolsOf(failing[b.host()]...)
+			}
+			p.upstream = b.Upstream
+			c.add(p)
+		}
+		c.checkBackendCertificate(b)
+		c.checkLocalPorts(b)
+		if b.Pool {
+			inUse[b.Upstream] = inUse[b.Upstream] || b.Decided == ""
+		}
+	}
+	for pool, used := range inUse {
+		if !used {
+			p := newProblem(UpstreamUnused, pool, "All backends of the [[upstream]] %s are drained or marked down.", pool)
+			p.upstream = pool
+			c.add(p)
+		}
+	}
+}
+
+// checkBackendCertificate warns before the end. Afterwards the server is unreachable, unless its
+// certificate is not verified.
+func (c *checker) checkBackendCertificate(b *BackendFacts) {
+	ends := b.Symptoms.CertificateEnds
+	if !ends.After(c.Time) || b.Decided == backendDown {
+		return
+	}
+	p := newProblem(CertificateExpiring, b.name(), "The certificate of the backend %s expires in %s.", b.name(), Span(ends.Sub(c.Time)))
+	p.Impact = "Once it has expired, the backend's users cannot log in."
+	p.Remedy = "Renew the certificate on that backend, and reload it."
+	c.add(p)
+}
+
+func isUnreachable(p Problem) bool { return p.Kind == BackendUnreachable }
+
+// host returns the name of the server without its port.
+func (b *BackendFacts) host() string {
+	host, _, err := net.SplitHostPort(b.Address)
+	if err != nil {
+		return b.name()
+	}
+	return b.Upstream + "/" + host
+}
+
+// statuses returns one status for each service that fails. Weaker evidence counts where there is no
+// other: a circuit breaker needs several accounts, and a small site may have only one in use.
+func (b *BackendFacts) statuses() (list []health.Status) {
+	for _, s := range slices.Concat(b.Statuses, b.Symptoms.Checks, b.Symptoms.Busy) {
+		if !slices.ContainsFunc(list, func(other health.Status) bool { return other.Service == s.Service }) {
+			list = append(list, s)
+		}
+	}
+	return list
+}
+
+func (b *BackendFacts) failsFor(service health.Service) bool {
+	return slices.ContainsFunc(b.statuses(), func(s health.Status) bool { return s.Service == service })
+}
+
+// backendProblems returns the problems of a server. One that is out of use has none.
+func backendProblems(b *BackendFacts) []Problem {
+	if b.Decided == backendDown || b.Decided == backendDraining && len(b.Users) == 0 {
+		return nil
+	}
+	if b.Symptoms.Loops {
+		return []Problem{loopProblem(b)}
+	}
+	var list []Problem
+	for _, status := range b.statuses() {
+		if b.Symptoms.Slow > 0 && isSilent(status) {
+			continue // a probe has not waited long enough for a slow server
+		}
+		p := serviceProblem(b, status)
+		if status.Service == health.IMAP && p.Kind == BackendUnreachable {
+			return []Problem{p} // explains all other symptoms
+		}
+		list = append(list, p)
+	}
+	name := b.name()
+	if len(b.DeadAddresses) > 0 {
+		const text = "The backend %s accepts no connections at %s, so another of its addresses is used."
+		list = append(list, newProblem(BackendAddressDown, name, text, name, strings.Join(b.DeadAddresses, ", ")))
+	}
+	if b.Pool && len(b.Machines) > 0 {
+		const text = "The name of the backend %s has several addresses (%s), but a pool counts it as one machine."
+		list = append(list, newProblem(BackendAmbiguous, name, text, name, strings.Join(b.Machines, ", ")))
+	}
+	list = append(list, incidentProblems(b)...)
+	if stuck := b.Symptoms.Stuck; stuck.Err != nil {
+		p := newProblem(BackendStuck, name, "The backend %s does not answer some commands: their sessions hang, or are very slow.", name)
+		p.protocols = protocolsOf(health.IMAP)
+		p = p.because(stuck.Err.Error()).causedBy(stuck.Accounts...)
+		if b.Symptoms.StuckInIdle { // no client's attempt fails, so the stage has no symptom
+			p.Stages = []string{"imap " + string(clientstage.Notification)}
+		}
+		if clientstage.IsMost(p.UserCount, len(b.Users)-p.UserCount) {
+			p.Severity = Critical
+			p.Impact = "The commands of most users of this backend hang, and new mail may not appear."
+		}
+		list = append(list, p)
+	}
+	failsAsAWhole := slices.ContainsFunc(list, func(p Problem) bool { return p.Kind == BackendFailing })
+	if failed := b.Symptoms.Errors; failed.Err != nil && !failsAsAWhole {
+		list = append(list, usersProblem(b))
+	}
+	if limited := b.Symptoms.Limited; limited.Err != nil {
+		p := newProblem(UserLimit, name, "The backend %s refuses connections because of its per-user limit.", name)
+		list = append(list, p.because(limited.Err.Error()).causedBy(limited.Accounts...))
+	}
+	if master := b.Symptoms.MasterRefused; master.Err != nil {
+		p := newProblem(MasterRefused, name, "The backend %s refuses the master user.", name)
+		list = append(list, p.because(master.Err.Error()).affecting(master.Accounts...))
+	}
+	if b.Symptoms.Slow > 0 {
+		p := newProblem(BackendSlow, name, "The backend %s is slow.", name)
+		p.protocols = protocolsOf(health.IMAP)
+		cause := "it takes about " + b.Symptoms.Slow.Round(100*time.Millisecond).String() + " to answer"
+		p = p.because(cause).affecting(b.Users...)
+		if user := b.Symptoms.SlowOnlyFor; user != "" {
+			p = p.causedBy(user)
+		}
+		list = append(list, p)
+	}
+	return list
+}
+
+// usersProblem lists the accounts that get errors. Those that have never worked raise no alert.
+func usersProblem(b *BackendFacts) Problem {
+	failed, neverWorked := b.Symptoms.Errors, b.Symptoms.NeverWorked
+	p := newProblem(UsersFailing, b.name(), "The backend %s returns internal errors for some users.", b.name())
+	haveWorked := len(failed.Accounts) - len(neverWorked)
+	switch {
+	case len(neverWorked) == 0:
+	case haveWorked == 0:
+		p.Text = fmt.Sprintf("The backend %s returns internal errors for accounts that have never worked.", b.name())
+		p.Remedy = "Check these accounts on the backend. If they should get no mail, remove them from the MTA's list of recipients."
+	default:
+		p.Text += " These have never worked: " + strings.Join(neverWorked[:min(len(neverWorked), maxUsers)], ", ") + "."
+	}
+	p.protocols = protocolsOf(b.Symptoms.ErrorServices...)
+	p = p.because(failed.Err.Error()).affecting(failed.Accounts...)
+	p.Isolated = haveWorked <= 1
+	p.inferred = true
+	return p
+}
+
+// loopProblem is for an IMAP address that greets, but has no mail server behind it.
+func loopProblem(b *BackendFacts) Problem {
+	const text = "The backend %s is this node itself, or leads back to the nodes, so IMAP logins fail."
+	p := newProblem(BackendUnreachable, b.name(), text, b.name())
+	p.Remedy = "Set address in the [[upstream]] to the backend, not to a node or to the nodes' load balancer."
+	p.protocols = protocolsOf(health.IMAP)
+	return p.affecting(b.TurnedAway...)
+}
+
+// protocolsOf returns the protocols of the clients that use these services.
+func protocolsOf(services ...health.Service) (list []string) {
+	for _, service := range services {
+		protocol, _, _ := strings.Cut(string(service), " ")
+		list = append(list, protocol)
+	}
+	slices.Sort(list)
+	return slices.Compact(list)
+}
+
+// serviceNames has the words for each service in a sentence.
+var serviceNames = map[health.Service]string{
+	health.IMAP:        "IMAP logins",
+	health.Commands:    "IMAP commands",
+	health.LMTP:        "LMTP deliveries",
+	health.POP3:        "POP3 logins",
+	health.ManageSieve: "ManageSieve logins",
+	health.Submission:  "submission logins",
+}
+
+// serviceImpacts has the impact of each unreachable service other than IMAP.
+var serviceImpacts = map[health.Service]string{
+	health.LMTP:        "New mail for its users waits at the MTA.",
+	health.POP3:        "Its users cannot fetch mail with POP3.",
+	health.ManageSieve: "Its users cannot edit their Sieve scripts.",
+	health.Submission:  "Its users cannot send mail.",
+}
+
+// isUntrusted reports whether the verification of a server's certificate has failed.
+func isUntrusted(err error) bool {
+	_, unknownCA := errors.AsType[x509.UnknownAuthorityError](err)
+	_, wrongName := errors.AsType[x509.HostnameError](err)
+	_, invalid := errors.AsType[x509.CertificateInvalidError](err)
+	return unknownCA || wrongName || invalid
+}
+
+// certificateRemedy returns the remedy for an error of which isUntrusted is true.
+func certificateRemedy(err error) string {
+	if _, wrongName := errors.AsType[x509.HostnameError](err); wrongName {
+		return "Set server_name in the [[upstream]] to a name in the certificate, or correct address."
+	}
+	if invalid, ok := errors.AsType[x509.CertificateInvalidError](err); ok && invalid.Reason == x509.Expired {
+		return "Renew the certificate on the backend. If it has not expired, check this node's clock."
+	}
+	return "Add the certificate's CA, or the self-signed certificate itself, to ca_file in the [[upstream]]."
+}
+
+// isPlaintext reports whether a server has answered a TLS handshake without TLS.
+func isPlaintext(err error) bool {
+	_, ok := errors.AsType[tls.RecordHeaderError](err)
+	return ok
+}
+
+// isSilent reports whether a service accepts connections, but sends no greeting.
+func isSilent(s health.Status) bool {
+	err, ok := errors.AsType[net.Error](s.Err)
+	return s.Outcome == health.Busy && ok && err.Timeout()
+}
+
+func serviceProblem(b *BackendFacts, s health.Status) Problem {
+	name := b.name()
+	service := serviceNames[s.Service]
+	// The director takes timeouts beside working sessions for a full listen queue, but a firewall is as
+	// likely.
+	failedToConnect := s.State == health.Suspect || s.State == health.Unreachable || s.Outcome == health.Timeout
+	// A server that does not greet is merely full only if its sessions prove it.
+	hangs := isSilent(s) && !s.SessionsAnswer
+	hangsUp := s.Outcome == health.Busy && !isSilent(s) && b.Symptoms.Sessions == 0
+	full := s.State == health.Full && s.Outcome != health.Timeout || s.State == health.Suspect && s.Outcome == health.Busy
+	users := s.Accounts
+	var p Problem
+	switch {
+	case isUntrusted(s.Err):
+		p = newProblem(BackendUnreachable, name, "The certificate of the backend %s is not trusted, so %s fail.", name, service)
+		p.Remedy = certificateRemedy(s.Err)
+		users = slices.Concat(b.Users, b.TurnedAway)
+	case isPlaintext(s.Err) && s.Service == health.IMAP:
+		p = newProblem(BackendUnreachable, name, "The backend %s does not use implicit TLS at this port, so %s fail.", name, service)
+		p.Remedy = `Set tls = "starttls" in the [[upstream]], or use the backend's port for implicit TLS.`
+		users = slices.Concat(b.Users, b.TurnedAway)
+	case hangsUp:
+		p = newProblem(BackendUnreachable, name, "The backend %s closes connections for %s at once.", name, service)
+		p.Remedy = "Check the backend's log. It may be at a limit, or expect a PROXY header (send_proxy) or a different TLS mode (tls)."
+		users = slices.Concat(b.Users, b.TurnedAway)
+	case full && !hangs:
+		const text = "The backend %s accepts no further %s: it is at a connection limit, overloaded, or hangs."
+		p = newProblem(BackendFull, name, text, name, service)
+	case hangs, failedToConnect && s.Outcome == health.Busy:
+		const text = "The backend %s accepts connections for %s, but does not answer: it hangs, is very slow, or is at its process limit."
+		p = newProblem(BackendUnreachable, name, text, name, service)
+		p.Remedy = "Check the backend's load, log and process limit (Dovecot: process_limit), and that tls in the [[upstream]] matches the port. " +
+			"The backend may also expect a PROXY header (send_proxy)."
+		users = slices.Concat(b.Users, b.TurnedAway)
+	case s.Outcome == health.Unexplained:
+		p = newProblem(BackendFailing, name, "The backend %s turns new connections away, so %s fail.", name, service)
+		p.Remedy = "The cause quotes the backend's answer. Its log has the reason."
+	case failedToConnect && s.Outcome != health.Failed && s.Service == health.IMAP:
+		p = newProblem(BackendUnreachable, name, "The backend %s is unreachable.", name)
+		users = slices.Concat(b.Users, b.TurnedAway)
+	case failedToConnect && s.Outcome != health.Failed:
+		p = newProblem(BackendUnreachable, name, "The backend %s is unreachable for %s.", name, service)
+	default:
+		p = newProblem(BackendFailing, name, "The backend %s answers, but %s fail.", name, service)
+		if s.SparesSessions {
+			p.Impact = "New logins fail. Established sessions stay."
+			p.Remedy = "The cause quotes the backend's answer. Its log has the reason."
+		}
+		if s.Service == health.LMTP && b.RefusesAll {
+			p.Impact = "All nodes defer the mail that this backend refuses, until it accepts a recipient."
+			p.Remedy = fmt.Sprintf(`Check the backend's user database. If you have removed these users, run "imapd upstream up %s".`, name)
+		}
+		if s.Service == health.Submission {
+			p.Remedy = "Check the backend's log. The usual causes are a milter, the authentication service and a per-client limit."
+		}
+	}
+	if s.Err != nil {
+		p = p.because(s.Err.Error())
+	}
+	if p.Kind == BackendUnreachable {
+		p.Impact = cmp.Or(serviceImpacts[s.Service], p.Impact)
+	}
+	if s.Service == health.IMAP && len(b.TurnedAway) > 0 { // also if they are too few for a symptom
+		p.Stages = []string{"imap " + string(clientstage.Login)}
+	}
+	p.protocols = protocolsOf(s.Service)
+	if p.Kind == BackendFull {
+		return p.causedBy(users...)
+	}
+	return p.affecting(users...)
+}
+
+func (c *checker) checkMoves() {
+	for server, users := range c.SlowMoves {
+		p := newProblem(MoveDelayed, server, "A write on %s takes longer than server.grace_period, and holds up a move.", server)
+		c.add(p.affecting(users...))
+	}
+}

@@ -1,2 +1,0 @@
--- +goose Up
-ALTER TABLE users ADD COLUMN last_login text COLLATE "C"; -- rules.FormatLastLogin

@@ -1,6 +1,0 @@
-package conn
-
-import "github.com/starling-mail/starling/imapserver/imaptest"
-
-// A type assertion finds these methods, and would fail silently after a change to one.
-var _ simulatedSocket = (*imaptest.Conn)(nil)
