@@ -16,20 +16,11 @@
 //   - [github.com/starling-mail/starling/quota] parses limits, and formats reports and warnings.
 //     It does not enforce limits.
 //
-// Programs written for a release keep compiling with later ones. The few exceptions are in
-// scripts/api-exceptions.txt.
+// Programs that use these six packages as the manual shows keep compiling with later releases. So do
+// those that choose a codec for a cluster from [github.com/starling-mail/starling/eventbus/codec].
 //
 // # Parts of imapd
 //
-// All packages that this page does not list, such as imapserver, mailstore, lmtp and admin, are parts
-// of imapd. Their released names keep compiling too, but new programs should not build on them:
-// some of their options have internal types, which only imapd can provide.
-//
-// # Packages without a promise
-//
-// These can change or disappear in any release:
-//
-//   - latency, seldom and internal/mailstore/memory;
-//   - bench, e2e and internal, with all packages below them;
-//   - test helpers, whose names end in "test", such as internal/mailstore/storetest.
+// All other packages, also imapserver, can change or disappear in any release.
+// docs/internals/architecture.md describes them.
 package starling

@@ -83,7 +83,10 @@ func TestCitedSectionsAreListed(t *testing.T) {
 		t.Fatalf("docs/reference/rfc.md could not be read: %d RFCs", len(listed))
 	}
 	cited := map[string]bool{}
-	for _, root := range []string{"imapserver", "message", "msn", "tracker", "mailbox", "mailstore", "lmtp", "auth", "quota", "transfer", "admin"} {
+	const roots = `imapserver mailbox msn quota internal/admin internal/auth internal/format internal/lmtp
+		internal/mailstore internal/network/clientconn internal/proxy/imapclient internal/proxy/upstream
+		internal/tracker internal/transfer`
+	for root := range strings.FieldsSeq(roots) {
 		err := filepath.WalkDir(filepath.Join("..", root), func(path string, d fs.DirEntry, err error) error {
 			if err != nil || d.IsDir() || filepath.Ext(path) != ".go" {
 				return err

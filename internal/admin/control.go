@@ -7,7 +7,7 @@ import (
 	"context"
 )
 
-// A Opener leads to the running server, or to the store if no server runs. An open store locks the
+// An Opener leads to the running server, or to the store if no server runs. An open store locks the
 // data directory.
 type Opener interface {
 	// Admin returns the service, which stays open until Release, and the context for its operations.

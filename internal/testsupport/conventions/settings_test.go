@@ -42,8 +42,8 @@ func TestSettingsAreUsed(t *testing.T) {
 			t.Fatal(err)
 		}
 		archives[p.ImportPath] = p.Export
-		isConfig := p.ImportPath == module+"config"
-		if !isConfig && !slices.Contains(p.Imports, module+"config") {
+		isConfig := p.ImportPath == module+"internal/config"
+		if !isConfig && !slices.Contains(p.Imports, module+"internal/config") {
 			continue
 		}
 		var syntax []*ast.File
@@ -80,7 +80,7 @@ func TestSettingsAreUsed(t *testing.T) {
 	}
 	for field, key := range unused {
 		if !slices.Contains([]string{"insecure", "accept_terms", "nopassword"}, key) { // these only satisfy a check
-			t.Errorf("nothing reads config/%s (%s)", field, key)
+			t.Errorf("nothing reads internal/config/%s (%s)", field, key)
 		}
 	}
 }
