@@ -16,7 +16,7 @@ func TestAcceptance(t *testing.T) {
 		t.Fatal(err)
 	}
 	var suites string
-	for _, path := range []string{"eventbustest/suite.go", "durable/durabletest/suite.go"} {
+	for _, path := range []string{"eventbustest/suite.go", "../internal/events/durable/durabletest/suite.go"} {
 		b, err := os.ReadFile(path)
 		if err != nil {
 			t.Fatal(err)

@@ -2,8 +2,8 @@
 // clients. A [Server] accepts connections. A client is the part of a connection that both proxy modes
 // have: socket, login, record and end. A conn interprets its commands, and a relay passes them on. An
 // account is the mail of its login, in the store or on a backend; a session is its selected mailbox.
-// Package imapwire has the grammar, package park manages the connections that wait for input, and package
-// stream has the layers of a client's byte stream.
+// Package imapwire has the grammar, package park manages the connections that wait for input, and
+// package stream has the layers of a client's byte stream.
 //
 // Read these files first:
 //

@@ -11,8 +11,9 @@ import (
 )
 
 // IDLE subscribes to nothing. SELECT does: it opens a tracker.View, and the first View of a mailbox on this node
-// makes its tracker listen to the event bus (internal/tracker/tracker.go). The tracker applies each Change once for all
-// sessions, and wakes them. IDLE only lets such a wake-up reach the client, by session.listen.
+// makes its tracker listen to the event bus (internal/tracker/tracker.go). The tracker applies each
+// Change once for all sessions, and wakes them. IDLE only lets such a wake-up reach the client, by
+// session.listen.
 
 // beginIdle is IDLE (RFC 9051 §6.3.13). Until DONE the connection runs no command: it is parked,
 // and woken to report changes, which conn.tellNow (unsolicited.go) writes.

@@ -16,7 +16,7 @@ import (
 )
 
 // A mail gives access to the mail of one account, for import and export. It implements
-// transfer.Store and imapimport.Store of internal/transfer/imapimport. It does not check that a mailbox belongs to
+// transfer.Store and imapimport.Store. It does not check that a mailbox belongs to
 // the account: the IDs of other accounts' mailboxes cannot be guessed.
 type mail struct {
 	s       *Service

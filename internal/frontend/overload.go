@@ -12,7 +12,7 @@ import (
 )
 
 // CheckCredentials calls check when the node has time for the login of c. If the client leaves first, or
-// waits too long, the error has the kind Unavailable. The context of check is for package departure
+// waits too long, the error has the kind Unavailable. The context of check is for admission.ClientLeft
 // and admission.Release. unread is the client's input after the credentials, in bytes.
 func (f *Frontend) CheckCredentials(ctx context.Context, c Client, conn *Conn, unread int, check func(context.Context) error) error {
 	ctx = withDeparture(ctx, c, conn, unread)

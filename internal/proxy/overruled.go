@@ -14,8 +14,8 @@ import (
 
 // Overruled returns the place that the configuration or a lookup names for the user of a record, if the
 // user's migrations have had nothing to do with that place. Otherwise it returns "". The result is
-// placement.LocalName for each user who matches no [[upstream]]. The lookups for which skip is true are not asked.
-// The error is a *LookupError.
+// placement.LocalName for each user who matches no [[upstream]]. The lookups for which skip is true
+// are not asked. The error is a *LookupError.
 func (p *Proxy) Overruled(ctx context.Context, record placement.Record, skip func(lookup string) bool) (string, error) {
 	c := p.o.Config()
 	i := c.Upstream(record.User)

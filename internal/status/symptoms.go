@@ -45,8 +45,8 @@ func (p *Problem) explains(s *clientstage.Symptom) bool {
 	return slices.Contains(disturbs[p.Kind], s.Stage)
 }
 
-// recentCauses has the problems that were present within clientstage.Window, with the last time of each.
-// Symptoms last longer than their causes, until the clients try again.
+// recentCauses has the problems that were present within clientstage.Window, with the last time of
+// each. Symptoms last longer than their causes, until the clients try again.
 type recentCauses map[problemKey]datedProblem
 
 type datedProblem struct {

@@ -4,8 +4,8 @@ package imapwire
 
 import "strings"
 
-// ExchangeSeparator exchanges "/" and separator in a mailbox name. It is its own inverse, so two names never
-// become the same. The separator 0 changes nothing.
+// ExchangeSeparator exchanges "/" and separator in a mailbox name. It is its own inverse, so two
+// names never become the same. The separator 0 changes nothing.
 func ExchangeSeparator(name string, separator byte) string {
 	if separator == 0 || strings.IndexByte(name, '/') < 0 && strings.IndexByte(name, separator) < 0 {
 		return name

@@ -10,15 +10,15 @@ import (
 	"time"
 )
 
-// DepartureGrace is the wait before which no client counts as gone. A script that has closed only its half of the
-// connection looks the same, and is served unless the node is behind.
+// DepartureGrace is the wait before which no client counts as gone. A script that has closed only
+// its half of the connection looks the same, and is served unless the node is behind.
 const DepartureGrace = time.Second
 
 // ErrLeft is the error for work that has not begun because its client has left.
 var ErrLeft = errors.New("the client has left while its login was queued")
 
-// ErrLeftAfterMiss is ErrLeft for a client that has learned from the wait: another password would have been
-// accepted without it.
+// ErrLeftAfterMiss is ErrLeft for a client that has learned from the wait: another password would
+// have been accepted without it.
 var ErrLeftAfterMiss = fmt.Errorf("%w", ErrLeft)
 
 type clientKey struct{}
@@ -37,8 +37,8 @@ func ClientLeft(ctx context.Context, since time.Time) bool {
 	return ok && hungUp()
 }
 
-// NextCheck returns a channel that gets a value when ClientLeft should be called again, or nil if ctx has no client.
-// The intervals double, so that a long queue costs little.
+// NextCheck returns a channel that gets a value when ClientLeft should be called again, or nil if
+// ctx has no client. The intervals double, so that a long queue costs little.
 func NextCheck(ctx context.Context, since time.Time) <-chan time.Time {
 	const maxInterval = 8 * DepartureGrace
 	if !HasClient(ctx) {

@@ -51,7 +51,8 @@ func (g recorded) GroupList(ctx context.Context) ([]mailstore.Group, error) {
 // before any other method. Close also closes the Recorder.
 func (s *Store) SetRecorder(r *Recorder) { s.recorder = r }
 
-// An EventStore can add events of other stores to its feed. It is implemented by internal/mailstore/sqlite.
+// An EventStore can add events of other stores to its feed. It is implemented by
+// internal/mailstore/sqlite.
 type EventStore interface {
 	mailstore.Groups
 	// RecordEvents adds events to the feed if the store has durable groups. It does not publish

@@ -13,8 +13,8 @@ import (
 	"github.com/starling-mail/starling/mailbox"
 )
 
-// Upstream is a store for accounts on other servers. It is implemented by internal/proxy/upstream, which
-// also verifies the passwords of the users and publishes the changes of their mailboxes.
+// Upstream is a store for accounts on other servers. It is implemented by internal/proxy/upstream,
+// which also verifies the passwords of the users and publishes the changes of their mailboxes.
 type Upstream interface {
 	holder
 	mailstore.Distinguisher

@@ -1,5 +1,6 @@
 // Package sqlite is the embedded store: one data directory, one process, nothing else to install.
-// Metadata and small bodies are in one SQLite database, large bodies in files beside it (internal/mailstore/blob/fs).
+// Metadata and small bodies are in one SQLite database, large bodies in files beside it
+// (internal/mailstore/blob/fs).
 //
 // One goroutine writes, in groups: requests that arrive during a commit are committed together. So
 // throughput grows with the number of writers, although each reply waits for its own fsync. Reads

@@ -7,8 +7,8 @@
 //	Traits.Relay    Messages    reads, sorts and threads messages; FETCH gets an Answer
 //	Traits.Passer   Passer      runs other commands, and watches mailboxes for NOTIFY
 //
-// Package internal/proxy/upstream implements all methods, and the compiler checks that. The store of another
-// program may lack some: adapter.go has the fallback of each.
+// Package internal/proxy/upstream implements all methods, and the compiler checks that. The store
+// of another program may lack some: adapter.go has the fallback of each.
 //
 // # SELECT
 //

@@ -1,6 +1,6 @@
-// Package deadaddresses remembers the dead addresses of backends that have several, so that they are tried
-// last (docs/internals/design/pools.md#backend-health). It also knows the backends whose addresses
-// are all dead.
+// Package deadaddresses remembers the dead addresses of backends that have several, so that they
+// are tried last (docs/internals/design/pools.md#backend-health). It also knows the backends whose
+// addresses are all dead.
 package deadaddresses
 
 import (

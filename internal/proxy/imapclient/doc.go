@@ -1,11 +1,11 @@
-// Package imapclient is the client side of one connection to an IMAP server. Starling uses it as a proxy
-// for mailboxes on other servers.
+// Package imapclient is the client side of one connection to an IMAP server. Starling uses it as a
+// proxy for mailboxes on other servers.
 //
 // Package imapclient implements RFC 9051 and RFC 3501, and the parts of these extensions that
-// internal/proxy/upstream uses: CONDSTORE and QRESYNC, UIDPLUS, MOVE, LIST-EXTENDED with LIST-STATUS and
-// SPECIAL-USE, ESEARCH, IDLE, QUOTA, NAMESPACE, ID, ENABLE, UTF8=ACCEPT, LITERAL+ and LITERAL-,
-// MULTIAPPEND, MESSAGELIMIT and COMPRESS=DEFLATE. Check with [Conn.Caps] whether the server has an
-// extension. This package emulates none.
+// internal/proxy/upstream uses: CONDSTORE and QRESYNC, UIDPLUS, MOVE, LIST-EXTENDED with
+// LIST-STATUS and SPECIAL-USE, ESEARCH, IDLE, QUOTA, NAMESPACE, ID, ENABLE, UTF8=ACCEPT, LITERAL+
+// and LITERAL-, MULTIAPPEND, MESSAGELIMIT and COMPRESS=DEFLATE. Check with [Conn.Caps] whether the
+// server has an extension. This package emulates none.
 //
 // # Commands
 //

@@ -86,9 +86,9 @@ type phrase struct {
 	losesSession bool
 }
 
-// The first phrase that a refusal contains gives the reason. TestRefusalReasons of internal/proxy/upstream
-// has the whole sentences, with their servers. Phrases for temporary errors come before those for
-// passwords: "LOGIN failed, try again later" does not refuse the password.
+// The first phrase that a refusal contains gives the reason. TestRefusalReasons of
+// internal/proxy/upstream has the whole sentences, with their servers. Phrases for temporary errors
+// come before those for passwords: "LOGIN failed, try again later" does not refuse the password.
 var phrases = []phrase{
 	{words: "deleted under us", reason: Outdated, losesSession: true},   // Dovecot, after its index files were removed
 	{words: "but not connected", reason: Temporary, losesSession: true}, // Exchange

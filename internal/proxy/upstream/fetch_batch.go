@@ -195,7 +195,8 @@ func (b *fetchBatch) isFull() bool {
 	return total >= maxEarly
 }
 
-// discard reads the rest of a response. It was requested, so it must not count against imapclient.Limits.Skip.
+// discard reads the rest of a response. It was requested, so it must not count against
+// imapclient.Limits.Skip.
 func (b *fetchBatch) discard(first *imapclient.Item) {
 	for item := first; item != nil; item = b.messages.Item() {
 		if item.Body != nil {

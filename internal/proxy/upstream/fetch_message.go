@@ -102,7 +102,8 @@ func (m *heldMessage) size() int { return cap(m.buf) + 96*len(m.items) + maxHeld
 // incomplete has the messages that wait for further responses.
 type incomplete struct {
 	byUID map[imap.UID]*heldMessage
-	// at has the UIDs of these messages by their imapclient.Messages.Position, for responses without a UID.
+	// at has the UIDs of these messages by their imapclient.Messages.Position, for responses without a
+	// UID.
 	at map[uint64]imap.UID
 	// unnamed is the last response whose UID is unknown, and unnamedAt its position.
 	unnamed   *heldMessage

@@ -12,7 +12,8 @@ import (
 //   - After EXAMINE, it does not save the UIDs that it gives new mail, so they can later name other
 //     messages. A session therefore reads messages only after SELECT.
 //   - It renumbers messages if one connection scans a mailbox during another's STORE. The connections of
-//     one node therefore take turns (imapclient.Conn.Locks), and a client's write wakes no other session.
+//     one node therefore take turns (imapclient.Conn.Locks), and a client's write wakes no other
+//     session.
 
 // hasUnstableUIDs reports whether a session on c needs these workarounds. Relayed clients take no locks, so
 // a watch beside them keeps to EXAMINE, which renumbers nothing.

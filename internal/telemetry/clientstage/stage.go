@@ -1,5 +1,6 @@
-// Package clientstage records how clients fare at each stage of each protocol, and finds the stages that
-// fail or are slow for many of them, whatever the cause (docs/internals/design/status.md#stages).
+// Package clientstage records how clients fare at each stage of each protocol, and finds the stages
+// that fail or are slow for many of them, whatever the cause
+// (docs/internals/design/status.md#stages).
 //
 // Anybody on the internet can fail at a stage. So the evidence comes from known clients: users who
 // are logged in, passwords that have worked, and addresses from which users have logged in.

@@ -1,0 +1,3 @@
+// Package events groups the packages that report events to others: durable groups, webhooks, push
+// notifications and watches.
+package events
