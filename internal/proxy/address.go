@@ -247,6 +247,11 @@ type dialState struct {
 // DeadAddresses returns the addresses of a server that accept no connections, although another one does.
 func (p *Proxy) DeadAddresses(server string) []string { return p.shared.addresses.Dead(server) }
 
+// ResolverFailure returns the reason why a server is reached at its last known addresses, or nil.
+func (p *Proxy) ResolverFailure(server string) error {
+	return p.shared.addresses.ResolverFailure(server)
+}
+
 // rootsOf returns a function for the current CAs in a file.
 func (s *dialState) rootsOf(caFile string) (func() *x509.CertPool, error) {
 	s.mu.Lock()

@@ -18,8 +18,7 @@ func (p *Proxy) isPoolHost(host string) bool {
 	return false
 }
 
-// Machines returns the addresses of a pool's server, if its name had several of one family at the last
-// connection.
+// Machines returns the addresses of a server, if its name had several of one family at the last connection.
 func (p *Proxy) Machines(address string) []string {
 	return p.shared.addresses.Machines(hostport.Host(address))
 }

@@ -1,13 +1,17 @@
 // Package deadaddresses remembers the dead addresses of backends that have several, so that they
 // are tried last (docs/internals/design/pools.md#backend-health). It also knows the backends whose
-// addresses are all dead.
+// addresses are all dead, and resolves their names.
 package deadaddresses
 
 import (
 	"maps"
+	"net"
+	"net/netip"
 	"slices"
 	"sync"
 	"time"
+
+	"github.com/starling-mail/starling/internal/proxy/lastknown"
 )
 
 const (
@@ -23,10 +27,12 @@ type Addresses struct {
 	// InPool, if set, reports whether a host is a server of a pool. Set it before the first use.
 	InPool func(host string) bool
 
-	mu       sync.Mutex
-	machines map[string][]string  // by host; see Machines
-	dead     map[key]time.Time    // of the failure, or of the last check
-	down     map[string]time.Time // by server: the last failure of all its addresses
+	hosts    lastknown.Answers[[]netip.Addr]
+	services lastknown.Answers[[]*net.SRV] // by "srv:DOMAIN"
+
+	mu   sync.Mutex
+	dead map[key]time.Time    // of the failure, or of the last check
+	down map[string]time.Time // by server: the last failure of all its addresses
 }
 
 // A key names an address of a server. server is the address in the configuration, and may be a list.

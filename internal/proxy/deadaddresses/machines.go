@@ -1,48 +1,65 @@
 package deadaddresses
 
 import (
+	"cmp"
 	"context"
 	"net"
 	"net/netip"
 	"slices"
+	"strings"
+
+	"github.com/starling-mail/starling/internal/network/hostport"
+	"github.com/starling-mail/starling/internal/proxy/lastknown"
 )
 
 // A name in a pool should stand for one machine. If it stands for several, DNS rotates them, and would put a
 // user on two at once. So all nodes try them in the same order.
 
-// Resolve returns the addresses of a pool's host in a fixed order. It returns none if package net may choose:
-// for other hosts, and for one machine with IPv4 and IPv6.
+// Resolve returns the addresses of a host in a fixed order, or the last known ones while the resolver fails. It
+// returns none if package net may choose among current addresses: outside of pools, and for one machine with
+// IPv4 and IPv6.
 func (a *Addresses) Resolve(ctx context.Context, host string) ([]string, error) {
-	isName := host != "" && net.ParseIP(host) == nil
-	if !isName || a.InPool == nil || !a.InPool(host) {
+	if _, err := netip.ParseAddr(host); host == "" || err == nil {
 		return nil, nil
 	}
-	addresses, severalMachines, err := LookUp(ctx, host)
+	found, isStale, err := a.hosts.Get(ctx, host, func(ctx context.Context) ([]netip.Addr, error) {
+		return net.DefaultResolver.LookupNetIP(ctx, "ip", host)
+	})
 	if err != nil {
 		return nil, &net.OpError{Op: "dial", Net: "tcp", Err: err}
 	}
-
-	a.mu.Lock()
-	defer a.mu.Unlock()
-	if a.machines == nil {
-		a.machines = make(map[string][]string)
-	}
-	if severalMachines {
-		a.machines[host] = addresses
-		return addresses, nil
-	}
-	delete(a.machines, host)
-	if len(addresses) > 1 {
+	addresses, severalMachines := sortAddresses(found)
+	orderMatters := severalMachines && a.InPool != nil && a.InPool(host)
+	if len(addresses) > 1 && !orderMatters && !isStale {
 		return nil, nil
 	}
 	return addresses, nil
 }
 
-// Machines returns the last result of Resolve for a host, if that had several addresses of one family.
+// ResolveSRV returns the result of a lookup of SRV records, or the last known ones while the resolver fails.
+// name is the address in the configuration.
+func (a *Addresses) ResolveSRV(ctx context.Context, name string, lookUp lastknown.Lookup[[]*net.SRV]) ([]*net.SRV, error) {
+	records, _, err := a.services.Get(ctx, name, lookUp)
+	return records, err
+}
+
+// ResolverFailure returns the reason why a server is reached at its last known addresses, or nil.
+func (a *Addresses) ResolverFailure(server string) error {
+	for address := range strings.FieldsSeq(server) {
+		if err := cmp.Or(a.services.Failure(address), a.hosts.Failure(hostport.Host(address))); err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+// Machines returns the last known addresses of a host, if several are of one family.
 func (a *Addresses) Machines(host string) []string {
-	a.mu.Lock()
-	defer a.mu.Unlock()
-	return a.machines[host]
+	addresses, severalMachines := sortAddresses(a.hosts.Last(host))
+	if !severalMachines {
+		return nil
+	}
+	return addresses
 }
 
 // LookUp returns the sorted addresses of a host, and whether several are of one family.
@@ -52,9 +69,10 @@ func LookUp(ctx context.Context, host string) (addresses []string, severalMachin
 	return addresses, severalMachines, err
 }
 
-func sortAddresses(list []netip.Addr) (addresses []string, severalMachines bool) {
-	for i, ip := range list {
-		list[i] = ip.Unmap()
+func sortAddresses(found []netip.Addr) (addresses []string, severalMachines bool) {
+	var list []netip.Addr
+	for _, ip := range found {
+		list = append(list, ip.Unmap())
 	}
 	slices.SortFunc(list, netip.Addr.Compare)
 	list = slices.Compact(list)

@@ -14,6 +14,7 @@ import (
 	"syscall"
 	"time"
 
+	"github.com/starling-mail/starling/internal/network/hostport"
 	"github.com/starling-mail/starling/internal/network/shortage"
 	"github.com/starling-mail/starling/internal/proxy/deadaddresses"
 )
@@ -236,30 +237,34 @@ func (d *Dialer) targets(ctx context.Context) (list []target, err error) {
 	for addr := range strings.FieldsSeq(d.Addr) {
 		if domain, ok := strings.CutPrefix(addr, "srv:"); ok {
 			found, lookupErr := d.lookupSRV(ctx, domain)
-			list, err = append(list, found...), errors.Join(err, lookupErr)
+			err = errors.Join(err, lookupErr)
+			for _, t := range found {
+				resolved, lookupErr := d.resolve(ctx, t)
+				list, err = append(list, resolved...), errors.Join(err, lookupErr)
+			}
 			continue
 		}
-		found, lookupErr := d.targetsAt(ctx, addr)
+		found, lookupErr := d.resolve(ctx, target{addr, hostport.Host(addr)})
 		list, err = append(list, found...), errors.Join(err, lookupErr)
 	}
 	return list, err
 }
 
-// targetsAt returns one target for a host and a port, unless the order of the host's addresses matters.
-func (d *Dialer) targetsAt(ctx context.Context, addr string) (list []target, err error) {
-	host, port, err := net.SplitHostPort(addr)
-	if err != nil {
-		return []target{{addr, addr}}, nil
+// resolve returns a target for each IP address of a host, unless package net may choose among them.
+func (d *Dialer) resolve(ctx context.Context, t target) (list []target, err error) {
+	host, port, err := net.SplitHostPort(t.addr)
+	if err != nil || d.Connect != nil {
+		return []target{t}, nil
 	}
 	ordered, err := d.addresses().Resolve(ctx, host)
 	if err != nil {
 		return nil, err
 	}
 	if len(ordered) == 0 {
-		return []target{{addr, host}}, nil
+		return []target{t}, nil
 	}
 	for _, ip := range ordered {
-		list = append(list, target{net.JoinHostPort(ip, port), host})
+		list = append(list, target{net.JoinHostPort(ip, port), t.name})
 	}
 	return list, nil
 }
@@ -274,7 +279,13 @@ func (d *Dialer) lookupSRV(ctx context.Context, domain string) (list []target, e
 	if lookup == nil {
 		lookup = net.DefaultResolver.LookupSRV
 	}
-	_, records, err := lookup(ctx, service, "tcp", domain)
+	records, err := d.addresses().ResolveSRV(ctx, "srv:"+domain, func(ctx context.Context) ([]*net.SRV, error) {
+		_, records, err := lookup(ctx, service, "tcp", domain)
+		if len(records) > 0 { // after a malformed record, the others come with an error
+			return records, nil
+		}
+		return nil, err
+	})
 	for _, r := range records {
 		host := strings.TrimSuffix(r.Target, ".")
 		if host == "" { // the domain has no such service
