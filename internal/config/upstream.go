@@ -54,7 +54,7 @@ type Upstream struct {
 	// Where POP3 clients are passed on to: a port on the user's server, such as `":995"`, or
 	// `host:port`. If it is empty, these users have no POP3. Ports 995 and 465 use implicit TLS,
 	// and other ports use STARTTLS unless `tls` is `"none"`. Write `starttls://host:port` to use
-	// STARTTLS even then.
+	// STARTTLS even then. The host of one of `servers` stands for the user's server.
 	POP3 string `toml:"pop3"`
 	// Where ManageSieve clients are passed on to, in the same form as `pop3`. If it is empty, these
 	// users have no ManageSieve.

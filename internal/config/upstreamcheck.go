@@ -7,6 +7,8 @@ import (
 	"path/filepath"
 	"slices"
 	"strings"
+
+	"github.com/starling-mail/starling/internal/network/hostport"
 )
 
 // checkClearText reports the faults of a backend with tls = "none".
@@ -108,6 +110,8 @@ func (d *decoder) checkUpstreams(c *Config) {
 		d.checkUpstreamService(key+".managesieve", u.ManageSieve)
 		d.checkUpstreamService(key+".submission", u.Submission)
 		d.checkUpstreamLMTP(c, key+".lmtp", u.LMTP)
+		u.LMTP = u.withoutPoolHost(u.LMTP)
+		u.POP3 = u.withoutPoolHost(u.POP3)
 	}
 	d.checkProxyService("proxy.pop3", c.Proxy.POP3)
 	d.checkProxyService("proxy.managesieve", c.Proxy.ManageSieve)
@@ -118,6 +122,18 @@ func (d *decoder) checkUpstreams(c *Config) {
 	if c.Store.Kind == StoreNone {
 		d.checkWithoutStore(c)
 	}
+}
+
+// withoutPoolHost lets a service that names one of the pool's servers follow the user. That one server would
+// open mailboxes that the others have open.
+func (u *Upstream) withoutPoolHost(service string) string {
+	address := strings.TrimPrefix(service, StartTLSPrefix)
+	host, port, err := net.SplitHostPort(address)
+	isThatHost := func(server string) bool { return strings.EqualFold(hostport.Host(server), host) }
+	if err != nil || !slices.ContainsFunc(u.ServerAddresses(), isThatHost) {
+		return service
+	}
+	return strings.TrimSuffix(service, address) + ":" + port
 }
 
 // checkWithoutStore reports the settings that backends must have if there is no local store.
