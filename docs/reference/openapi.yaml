@@ -37,6 +37,9 @@ paths:
     post:
       operationId: drainServer
       summary: Drain a server of a pool
+      description: >-
+        If users have just had to leave another server, the answer can take two minutes. Nothing changes if
+        the client hangs up meanwhile.
       responses:
         "200":
           description: Success

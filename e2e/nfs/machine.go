@@ -100,3 +100,13 @@ func (m *Machine) DovecotLog() (string, error) {
 	text, err := os.ReadFile(filepath.Join(m.dir, "shared", m.Name+".log"))
 	return string(text), err
 }
+
+// CutOff drops all traffic between the machine and another one, until restore is called.
+func (m *Machine) CutOff(other *Machine) (restore func() error, err error) {
+	_, err = m.Run("/busybox ip route add blackhole " + other.Host)
+	restore = func() error {
+		_, err := m.Run("/busybox ip route del " + other.Host)
+		return err
+	}
+	return restore, err
+}

@@ -80,6 +80,7 @@ var operations = []handler{
 
 	answers[ListServers]("GET /v1/servers", ""),
 	answers[ChangeServer]("PUT /v1/servers", "upstream"),
+	answers[GetDrainWait]("POST /v1/servers/drain-wait", ""),
 	answers[ServerOf]("GET /v1/users/{user}/server", ""),
 	answers[MoveToServer]("PUT /v1/users/{user}/server", "upstream move"),
 	answers[DropDecisions]("POST /v1/dropped-decisions", "upstream move"), // --back

@@ -14,8 +14,10 @@ type Director interface {
 	ServerOf(ctx context.Context, user string) (UserServer, error)
 	// Move lets a user have another backend or server; an empty name lets the director decide again.
 	Move(ctx context.Context, user, to string) (Decided, error)
-	// Change changes the state or the weight of a server.
+	// Change changes the state or the weight of a server. A drain first waits for its DrainWait.
 	Change(ctx context.Context, c ChangeServer) (Decided, error)
+	// DrainWait returns how long the drain of a server would wait now.
+	DrainWait(server string) (DrainWait, error)
 }
 
 // Servers are the servers behind all nodes.
@@ -172,4 +174,23 @@ func (o ChangeServer) do(ctx context.Context, s *Service) (Decided, error) {
 		return Decided{}, err
 	}
 	return d.Change(ctx, o)
+}
+
+// A DrainWait is the time for which a drain waits, so that it sends no users back to outdated NFS caches.
+type DrainWait struct {
+	Seconds int    `json:"seconds"`
+	Vacated string `json:"vacated,omitempty"` // the server that users have just had to leave
+}
+
+// GetDrainWait returns the DrainWait of a server.
+type GetDrainWait struct {
+	Server string `json:"server"` // as in ChangeServer
+}
+
+func (o GetDrainWait) do(_ context.Context, s *Service) (DrainWait, error) {
+	d, err := s.director()
+	if err != nil {
+		return DrainWait{}, err
+	}
+	return d.DrainWait(o.Server)
 }

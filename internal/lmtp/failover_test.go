@@ -2,109 +2,57 @@ package lmtp
 
 import (
 	"context"
-	"io"
+	"maps"
 	"net"
+	"slices"
 	"strings"
 	"sync/atomic"
 	"testing"
 	"testing/synctest"
 	"time"
-
-	"github.com/starling-mail/starling/internal/frontend/ending"
 )
 
-// A failingBackend has got the recipients alice and carol, and answers the message only when the test does.
-type failingBackend struct {
-	*pipedSession
-	far      net.Conn
-	notices  map[string]*ending.Notice
-	lost     map[string]chan struct{}
-	released atomic.Int32
-	isDown   atomic.Bool
-}
-
-func newFailingBackend(t *testing.T, replies ...string) *failingBackend {
-	b := &failingBackend{notices: map[string]*ending.Notice{}, lost: map[string]chan struct{}{}}
-	b.pipedSession = newPipedSession(t, withRoute(func(name string, r *Route) {
-		name, _, _ = strings.Cut(name, "@")
-		b.notices[name] = ending.NewNotice()
-		b.lost[name] = make(chan struct{})
-		r.Notice = b.notices[name]
-		r.Lost = b.lost[name]
-		r.Done = func() { b.released.Add(1) }
-		r.Dial = func(context.Context) (near net.Conn, host string, err error) {
-			near, b.far = net.Pipe()
-			go replyAndFallSilent(b.far, append([]string{"220 x", "250 LHLO", "250 MAIL", "250 RCPT", "250 RCPT"}, replies...))
-			return near, "", nil
-		}
-	}))
-	t.Cleanup(func() { b.conn.Close() })
-	b.say("RCPT TO:<alice>", "250 ")
-	b.say("RCPT TO:<carol>", "250 ")
-	b.say("DATA", "354 ")
-	b.send("text\r\n.\r\n")
-	synctest.Wait()
-	return b
-}
-
-// leave takes a recipient off the server, as the director does.
-func (b *failingBackend) leave(name string, cause ending.Cause) {
-	var o ending.Options
-	if cause == ending.Failover {
-		o.ServerDown = b.isDown.Load
-	}
-	b.notices[name].Give(ending.NewPlan(cause, o))
-	close(b.lost[name])
-	synctest.Wait()
-}
-
-// TestFailoverAwaitsReplies: the users are free to move, and the sender gets the server's own replies.
-func TestFailoverAwaitsReplies(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
-		b := newFailingBackend(t, "354 DATA")
-		b.leave("alice", ending.Failover)
-		if got := b.released.Load(); got != 1 {
-			t.Errorf("%d routes are released", got)
-		}
-		b.leave("carol", ending.PoolMove)
-		time.Sleep(b.server.o.Timeout - time.Second)
-		go io.WriteString(b.far, "250 saved\r\n552 5.2.2 full\r\n")
-		b.expect("250 ")
-		b.expect("552 ")
-		b.say("QUIT", "221 ")
-		if got := b.released.Load(); got != 2 {
-			t.Errorf("the routes are released %d times", got)
-		}
-	})
-}
-
-func TestEndOfWaitForReplies(t *testing.T) {
+// TestUnfinishedMail: the server may still store the mail of each recipient for whom this node has given up.
+func TestUnfinishedMail(t *testing.T) {
 	for name, tt := range map[string]struct {
-		replies  []string
-		cause    ending.Cause
-		downAt   time.Duration // 0: never
-		timesOut bool
+		replies []string
+		end     func(server net.Conn, lost chan struct{})
+		want    string
 	}{
-		"no reply":             {replies: []string{"354 DATA"}, cause: ending.Failover, timesOut: true},
-		"the server is down":   {replies: []string{"354 DATA"}, cause: ending.Failover, downAt: time.Second},
-		"no failover":          {replies: []string{"354 DATA"}, cause: ending.ServerDown},
-		"the mail is not sent": {cause: ending.Failover},
+		"two replies":          {replies: []string{"354 DATA", "250 saved\r\n451 4.2.0 error"}},
+		"no reply":             {replies: []string{"354 DATA"}, want: "alice carol"},
+		"one reply":            {replies: []string{"354 DATA", "250 saved"}, want: "carol"},
+		"the mail is not sent": {},
+		"the route is lost":    {[]string{"354 DATA"}, func(_ net.Conn, lost chan struct{}) { close(lost) }, "alice carol"},
+		"the server crashes":   {[]string{"354 DATA"}, func(server net.Conn, _ chan struct{}) { server.Close() }, ""},
 	} {
 		synctest.Test(t, func(t *testing.T) {
-			b := newFailingBackend(t, tt.replies...)
-			began := time.Now()
-			b.leave("alice", tt.cause)
-			want := tt.downAt
-			if tt.downAt > 0 {
-				time.AfterFunc(tt.downAt, func() { b.isDown.Store(true) })
+			unfinished := map[string]bool{}
+			lost := make(chan struct{})
+			near, far := net.Pipe()
+			go replyAndFallSilent(far, append([]string{"220 x", "250 LHLO", "250 MAIL", "250 RCPT", "250 RCPT"}, tt.replies...))
+			s := newPipedSession(t, withRoute(func(user string, r *Route) {
+				user, _, _ = strings.Cut(user, "@")
+				r.Lost = lost
+				r.Dial = func(context.Context) (net.Conn, string, error) { return near, "", nil }
+				r.Sent = func() func() {
+					unfinished[user] = true
+					return func() { delete(unfinished, user) }
+				}
+			}))
+			defer s.conn.Close()
+			s.say("RCPT TO:<alice>", "250 ")
+			s.say("RCPT TO:<carol>", "250 ")
+			s.say("DATA", "354 ")
+			s.send("text\r\n.\r\n")
+			synctest.Wait()
+			if tt.end != nil {
+				tt.end(far, lost)
 			}
-			if tt.timesOut {
-				want = b.server.o.Timeout
-			}
-			b.expect("451 ")
-			b.expect("451 ")
-			if waited := time.Since(began); waited < want || waited > want+serverDownPoll {
-				t.Errorf("%s: the sender has waited for %v, want %v", name, waited, want)
+			s.expect("")
+			s.expect("")
+			if got := strings.Join(slices.Sorted(maps.Keys(unfinished)), " "); got != tt.want {
+				t.Errorf("%s: got %q, want %q", name, got, tt.want)
 			}
 		})
 	}

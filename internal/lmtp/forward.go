@@ -35,8 +35,7 @@ type Route struct {
 	// Notice announces the planned end of the connection.
 	Notice *ending.Notice
 	// Lost is closed when the connection must end at once. Failed is called if the server cannot be
-	// reached, and Done when the connection has ended. If Notice has announced a failover, the reply to a
-	// complete message is awaited beyond Lost and Done.
+	// reached, and Done when the connection has ended.
 	Lost   <-chan struct{}
 	Failed func()
 	Done   func()
@@ -49,9 +48,13 @@ type Route struct {
 	Greeted func(error)
 	// Began is called when the recipient has a connection to the server.
 	Began func()
-	// Waiting is called when the server owes the recipient a reply, and done when that wait has ended in
-	// any way. queued means that the reply for another recipient comes first.
-	Waiting func(queued bool) (done func())
+	// Waiting is called when the server's next reply is for this recipient, and done when that wait has
+	// ended in any way.
+	Waiting func() (done func())
+	// Sent is called when the server has got the whole message, and finished when it has replied or closed
+	// the connection. If this node gives up first, finished is never called: the server may still store
+	// the message.
+	Sent func() (finished func())
 	// Accepted is called when the server has accepted the recipient, before the message is sent.
 	Accepted func()
 	// Result gets nil for a delivery, an *smtp.SMTPError for a refusal, or the connection's error.
@@ -90,19 +93,18 @@ func (r *Route) release() {
 	}
 }
 
-// beginWait calls Waiting for routes, which are in the order of their replies.
-func beginWait(routes ...*Route) (done func()) {
-	var ends []func()
-	for i, r := range routes {
-		if r.Waiting != nil {
-			ends = append(ends, r.Waiting(i > 0))
-		}
+func (r *Route) waiting() (done func()) {
+	if r.Waiting == nil {
+		return func() {}
 	}
-	return func() {
-		for _, end := range ends {
-			end()
-		}
+	return r.Waiting()
+}
+
+func (r *Route) sent() (finished func()) {
+	if r.Sent == nil {
+		return func() {}
 	}
+	return r.Sent()
 }
 
 func (r *Route) accept() {
@@ -157,7 +159,7 @@ func (h hops) add(ctx context.Context, s *Server, t trace, r recipient) error {
 	for _, parameter := range r.original.parameters {
 		command += " " + parameter
 	}
-	answered := beginWait(r.route)
+	answered := r.route.waiting()
 	err := next.offer(command)
 	answered()
 	if err != nil {

@@ -10,10 +10,10 @@ import (
 	"io"
 	"net"
 	"net/textproto"
+	"os"
 	"slices"
 	"strings"
 	"sync"
-	"sync/atomic"
 	"time"
 
 	"github.com/emersion/go-smtp"
@@ -40,11 +40,6 @@ type hop struct {
 	reportEnd bool
 	// syntaxErrors counts the replies 500 and 501 since the last NOOP.
 	syntaxErrors int
-
-	// hasSentAll is set after the final dot. From then on, the hop only reads replies.
-	hasSentAll atomic.Bool
-	// failover is the Plan by which a recipient has left the server since then, or nil.
-	failover atomic.Pointer[ending.Plan]
 
 	client *conn // whose mail is passed on; may be nil
 	slot   tracing.Slot
@@ -78,19 +73,13 @@ func newHop(ctx context.Context, address string, timeout time.Duration) *hop {
 }
 
 // keep ends the hop when r is lost, and releases r as soon as the hop has ended. It does not wait
-// for the sender, which may be silent for minutes. Only a complete mail outlasts a failover.
+// for the sender, which may be silent for minutes.
 func (h *hop) keep(r *Route, user string) {
 	h.routes = append(h.routes, r)
 	stopFollowing := r.Notice.Follow(hopSession{h, user})
 	h.holding.Go(func() {
 		select {
 		case <-r.Lost:
-			if h.outlastsFailover(r) {
-				stopFollowing()
-				r.release()
-				h.awaitRepliesAfterFailover(r)
-				return
-			}
 			h.end(r.lostReason())
 		case <-h.ctx.Done():
 		}
@@ -373,31 +362,52 @@ func (h *hop) send(m mail) map[string]error {
 	if !mayWrite {
 		h.end(errLost)
 	}
-	answered := beginWait(h.accepted...)
+	answered := h.accepted[0].waiting()
 	_, err := h.do(3, "DATA")
 	answered()
 	if err == nil {
 		err = writeData(h, m.forwarded())
 	}
+	errs := make(map[string]error)
 	if err != nil {
 		h.end(err)
-	}
-	h.hasSentAll.Store(err == nil)
-	errs := make(map[string]error)
-	for i, to := range h.to {
-		// After the end of the hop, a late reply could be taken for that of the next recipient.
-		err = context.Cause(h.ctx)
-		if err == nil {
-			h.work.Touch(time.Now())
-			answered := beginWait(h.accepted[i:]...)
-			_, err = h.reply(2)
-			answered()
+		for _, to := range h.to {
+			errs[to] = h.forSender(context.Cause(h.ctx))
 		}
+		return errs
+	}
+
+	finished := make([]func(), len(h.accepted))
+	for i, r := range h.accepted {
+		finished[i] = r.sent()
+	}
+	for i, to := range h.to {
+		err := h.readResult(h.accepted[i])
 		if err != nil {
 			errs[to] = h.forSender(err)
 		}
+		if err == nil || !h.hasGivenUp() {
+			finished[i]()
+		}
 	}
 	return errs
+}
+
+// readResult reads the reply to the message for the next recipient.
+func (h *hop) readResult(r *Route) error {
+	// After the end of the hop, a late reply could be taken for that of the next recipient.
+	if err := context.Cause(h.ctx); err != nil {
+		return err
+	}
+	answered := r.waiting()
+	defer answered()
+	_, err := h.reply(2)
+	return err
+}
+
+// hasGivenUp reports whether this node has ended the hop, and not the server.
+func (h *hop) hasGivenUp() bool {
+	return h.endedHere() || errors.Is(context.Cause(h.ctx), os.ErrDeadlineExceeded)
 }
 
 // forSender returns the refusal of the recipient's server, or an error that lets the sender try again.

@@ -74,13 +74,8 @@ func (c watchedConn) Close() error {
 // TestHangingBackend: the routes know who waits for it, and are released only after the connection's end.
 func TestHangingBackend(t *testing.T) {
 	replies := []string{"250 RCPT", "250 RCPT", "354 DATA", "250 saved"}
-	for answered, want := range []map[string]bool{ // whether each waiting recipient is queued
-		{"alice": false},
-		{"carol": false},
-		{"alice": false, "carol": true},
-		{"alice": false, "carol": true},
-		{"carol": false},
-	} {
+	for answered, next := range []string{"alice", "carol", "alice", "alice", "carol"} {
+		want := map[string]bool{next: true}
 		synctest.Test(t, func(t *testing.T) {
 			waiting := make(map[string]bool)
 			lost := make(chan struct{})
@@ -88,8 +83,8 @@ func TestHangingBackend(t *testing.T) {
 			s := newPipedSession(t, withRoute(func(name string, r *Route) {
 				name, _, _ = strings.Cut(name, "@")
 				r.Lost = lost
-				r.Waiting = func(queued bool) func() {
-					waiting[name] = queued
+				r.Waiting = func() func() {
+					waiting[name] = true
 					return func() { delete(waiting, name) }
 				}
 				dial := r.Dial

@@ -131,7 +131,7 @@ func TestUnansweredMailIsGivenUp(t *testing.T) {
 		timeout time.Duration
 		want    time.Duration
 	}{
-		"a failover":      {ending.Failover, 5 * time.Minute, 2 * time.Minute},
+		"a failover":      {ending.Failover, 5 * time.Minute, 5 * time.Minute},
 		"a short timeout": {ending.Failover, time.Minute, time.Minute},
 		"upstream down":   {ending.ServerDown, 5 * time.Minute, 10 * time.Second},
 		"a drain":         {ending.PoolMove, 5 * time.Minute, 5 * time.Minute},

@@ -7,6 +7,7 @@ import (
 
 	"github.com/starling-mail/starling/internal/admin/httpapi"
 	"github.com/starling-mail/starling/internal/config"
+	"github.com/starling-mail/starling/internal/proxy/director"
 )
 
 // protocolAPI is the protocol of the listener for control panels and scripts.
@@ -20,6 +21,7 @@ func (s *Server) serveAPI(ctx context.Context, ln net.Listener) error {
 	}
 	handler := httpapi.NewHandler(httpapi.Options{Admin: s.admin, Tokens: s.apiTokens, Log: s.log})
 	limits := httpLimits{protocol: protocolAPI, connections: c.MaxConnections, timeout: c.Timeout}
+	limits.answerDelay = director.UserExpiry // a drain may wait
 	return s.serveHTTP(ctx, ln, handler, limits)
 }
 

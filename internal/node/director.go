@@ -72,6 +72,7 @@ func (n *clusterStage) directorSettings(c *config.Config) director.Settings {
 		if len(p.Servers) > 0 {
 			p.Probe = n.proxy.Probe(u)
 			key := "upstream " + u.Name + ": "
+			s.Shared["auth.detail_separators"] = sortedCharacters(c.Auth.DetailSeparators)
 			s.Shared[key+"servers"] = sortedWords(p.Servers)
 			s.Shared[key+"keep_together"] = u.KeepTogether
 			s.Shared[key+"master_separator"] = u.MasterSeparator
@@ -121,6 +122,12 @@ func routingSettings(c *config.Config) map[string]string {
 }
 
 func sortedWords(list []string) string { return strings.Join(slices.Sorted(slices.Values(list)), " ") }
+
+func sortedCharacters(text string) string {
+	characters := []rune(text)
+	slices.Sort(characters)
+	return string(characters)
+}
 
 // directorState returns the reason why load balancers should choose another node, or "".
 func (n *clusterStage) directorState() string {

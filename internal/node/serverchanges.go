@@ -4,10 +4,10 @@ import (
 	"cmp"
 	"context"
 	"fmt"
+	"math"
 	"slices"
 	"strconv"
 	"strings"
-	"time"
 
 	"github.com/starling-mail/starling/internal/admin"
 	"github.com/starling-mail/starling/internal/config"
@@ -140,9 +140,15 @@ func (s servers) Change(ctx context.Context, o admin.ChangeServer) (out admin.De
 	if err != nil {
 		return out, err
 	}
-
 	if o.State != nil && *o.State == director.Draining {
-		out.Warning = s.earlyReturnWarning(name)
+		err = s.director.AwaitDrain(ctx, name)
+		if err != nil {
+			return out, refuseServer("%s is not drained: %v", name, err)
+		}
+		err = s.checkChange(name, o) // it may have become the last server
+		if err != nil {
+			return out, err
+		}
 	}
 
 	// An empty decision stands for the default.
@@ -166,18 +172,14 @@ func (s servers) Change(ctx context.Context, o admin.ChangeServer) (out admin.De
 	return out, err
 }
 
-// earlyReturnWarning returns a warning if the drain of a server can send users back to one whose NFS cache is
-// outdated, or "".
-func (s servers) earlyReturnWarning(drained string) string {
-	pool, _, _ := strings.Cut(drained, "/")
-	last, ok := s.director.LastReturn(pool, drained)
-	if !ok {
-		return ""
+// DrainWait implements admin.Director.
+func (s servers) DrainWait(server string) (admin.DrainWait, error) {
+	name, err := s.fullName(server)
+	if err != nil {
+		return admin.DrainWait{}, err
 	}
-	ago := time.Since(last.At).Truncate(time.Second)
-	return fmt.Sprintf("%s came back only %v ago. On NFS without acdirmax=1, users who return to it now can lose mail: "+
-		"wait two minutes before the next drain (%v more). To halt this one, run \"imapd upstream up %s\" "+
-		"(docs/guides/server-pools.md#nfs)", last.Server, ago, director.UserExpiry-ago, drained)
+	delay, vacated := s.director.DrainWait(name)
+	return admin.DrainWait{Seconds: int(math.Ceil(delay.Seconds())), Vacated: vacated}, nil
 }
 
 // checkChange returns the reason why a change of a server is refused, or nil.
@@ -191,7 +193,7 @@ func (s servers) checkChange(name string, o admin.ChangeServer) error {
 	if *o.State != director.Down && *o.State != director.Draining {
 		return refuseServer("%q; allowed: up, draining, down", *o.State)
 	}
-	if o.UnlessLast && s.isLast(name) {
+	if o.UnlessLast && s.director.IsLast(name) {
 		return &mailbox.Error{
 			Kind: mailbox.InUse,
 			Op:   "change servers",
@@ -199,24 +201,6 @@ func (s servers) checkChange(name string, o admin.ChangeServer) error {
 		}
 	}
 	return nil
-}
-
-// isLast reports whether a server is in use, and no other one could take its users.
-func (s servers) isLast(name string) bool {
-	inUse := func(name string) bool { return s.director.Decided(director.State+name) == "" }
-	pool, _, _ := strings.Cut(name, "/")
-	upstreams := s.config().Upstreams
-	i := slices.IndexFunc(upstreams, func(u config.Upstream) bool { return u.Name == pool })
-	if i < 0 || !inUse(name) {
-		return false
-	}
-	for _, address := range upstreams[i].ServerAddresses() {
-		other := serverID(pool, address)
-		if other != name && inUse(other) && s.director.Usable(pool, address) {
-			return false
-		}
-	}
-	return true
 }
 
 // fullName returns the full name of the server of a pool that an administrator means.

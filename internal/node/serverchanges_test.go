@@ -1,15 +1,18 @@
 package node
 
 import (
+	"context"
 	"fmt"
 	"strings"
 	"testing"
+	"time"
 
 	"github.com/starling-mail/starling/cluster"
+	"github.com/starling-mail/starling/internal/admin"
 	"github.com/starling-mail/starling/internal/proxy/director"
 )
 
-func TestWarningsOfDrainAndMove(t *testing.T) {
+func TestWarningOfMove(t *testing.T) {
 	t.Parallel()
 	a, b := startFakeBackend(t, "127.0.0.1", "0").imap, startFakeBackend(t, "127.0.0.1", "0").imap
 	s := runDeliveringProxy(t, fmt.Sprintf("servers = ['%s', '%s']\n", a, b), "", cluster.Key{})
@@ -28,9 +31,41 @@ func TestWarningsOfDrainAndMove(t *testing.T) {
 	expect(move(a), `only after "imapd upstream up mail/`+a)
 	expect(move(b), "")
 	expect(move(""), "")
-	expect(s.setServerState(a, serverUp).Warning, "")
-	expect(s.setServerState(b, director.Draining).Warning, a+" came back only")
-	if s.director.InUse("mail/" + b) {
-		t.Error("the warning has prevented the drain")
+}
+
+// TestWaitingDrain: it says how long it waits, and changes nothing if it is interrupted.
+func TestWaitingDrain(t *testing.T) {
+	t.Parallel()
+	a, b := startFakeBackend(t, "127.0.0.1", "0").imap, startFakeBackend(t, "127.0.0.1", "0").imap
+	s := runDeliveringProxy(t, fmt.Sprintf("servers = ['%s', '%s']\n", a, b), "", cluster.Key{})
+	s.setServerState(b, director.Draining)
+	hold, err := s.director.Hold(t.Context(), "mail", "ada@example.org")
+	s.must(err)
+	s.setServerState(b, serverUp)
+	s.setServerState(a, director.Draining)
+	hold.Served()
+	hold.Release()
+	s.setServerState(a, serverUp)
+
+	wait, err := admin.Do(t.Context(), s.Admin(), admin.GetDrainWait{Server: b})
+	if err != nil || wait.Seconds < 100 || wait.Vacated != "mail/"+a {
+		t.Errorf("got %+v, %v", wait, err)
+	}
+	ctx, cancel := context.WithTimeout(t.Context(), 10*time.Millisecond)
+	defer cancel()
+	_, err = s.newServers().Change(ctx, admin.ChangeServer{Server: b, State: new(director.Draining)})
+	if err == nil || !s.director.InUse("mail/"+b) {
+		t.Errorf("the server is drained: %v", err)
+	}
+}
+
+func TestNodesCompareDetailSeparators(t *testing.T) {
+	t.Parallel()
+	backend := startFakeBackend(t, "127.0.0.1", "0").imap
+	s := runDeliveringProxy(t, fmt.Sprintf("servers = ['%s']\n", backend), "", cluster.Key{})
+	c := *s.config.Load()
+	c.Auth.DetailSeparators = "-+"
+	if got := s.directorSettings(&c).Shared["auth.detail_separators"]; got != "+-" {
+		t.Errorf("got %q", got)
 	}
 }

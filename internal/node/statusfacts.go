@@ -200,7 +200,8 @@ func (s *Server) addBackendFacts(f *status.Facts) {
 			f.Unwatched = append(f.Unwatched, status.UserMailboxes{Upstream: u.Upstream, User: u.User, Count: u.Unwatched})
 		}
 	}
-	f.SlowMoves = s.director.Health().Overdue
+	pools := s.director.Health()
+	f.SlowMoves = pools.Overdue
 	f.RateLimited = s.upstreams.RateLimited()
 	turnedAway := s.turnedAway()
 	backends := s.proxy.Backends()
@@ -222,6 +223,9 @@ func (s *Server) addBackendFacts(f *status.Facts) {
 			RefusesAll:    s.director.RefusesAll(b.LMTPAddress()),
 			Machines:      s.proxy.Machines(b.Address()),
 			DeadAddresses: s.proxy.DeadAddresses(b.Address()),
+
+			ResolverFailure: s.proxy.ResolverFailure(b.Address()),
+			PoolServer:      status.PoolServer(pools.Servers[name]),
 		})
 	}
 }

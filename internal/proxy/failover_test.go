@@ -120,7 +120,7 @@ func TestHangingDeliveriesHoldMailBack(t *testing.T) {
 				t.Errorf("while %d deliveries hang: got %v", i, err)
 			}
 			must(t, route.Admit(true))
-			route.Waiting(false)
+			route.Waiting()
 			time.Sleep(health.LateAfter)
 		}
 	})
@@ -128,14 +128,12 @@ func TestHangingDeliveriesHoldMailBack(t *testing.T) {
 
 func TestLatenessOfDeliveries(t *testing.T) {
 	for name, tt := range map[string]struct {
-		accepted, queued bool
-		wait             time.Duration
-		failures         int
+		accepted bool
+		wait     time.Duration
+		failures int
 	}{
-		"RCPT":                     {wait: health.LateAfter, failures: 1},
-		"a slow mailbox":           {accepted: true, wait: 119 * time.Second},
-		"a hanging mailbox":        {accepted: true, wait: 2 * time.Minute, failures: 1},
-		"behind another recipient": {accepted: true, queued: true, wait: 2 * time.Minute},
+		"RCPT":              {wait: health.LateAfter, failures: 1},
+		"a hanging mailbox": {accepted: true, wait: 4 * time.Minute},
 	} {
 		withQuietPool(t, func(t *testing.T, p *testProxy, server *health.Server) {
 			route, err := p.DeliveryRoute(t.Context(), "ada@example.org")
@@ -144,7 +142,7 @@ func TestLatenessOfDeliveries(t *testing.T) {
 			if tt.accepted {
 				route.Accepted()
 			}
-			route.Waiting(tt.queued)
+			route.Waiting()
 			time.Sleep(tt.wait)
 			if got := server.OwnFailures(); len(got) != tt.failures {
 				t.Errorf("%s: got %+v", name, got)

@@ -9,6 +9,8 @@ import (
 	"sync"
 	"time"
 
+	"github.com/emersion/go-smtp"
+
 	"github.com/starling-mail/starling/internal/auth"
 	"github.com/starling-mail/starling/internal/config"
 	"github.com/starling-mail/starling/internal/lmtp"
@@ -151,6 +153,9 @@ func (o *imapObserver) Completed(command string, err error) {
 	}
 	if !isTimeout(err) { // the session reports these
 		o.server.Completed(o.account, command, result)
+		result.FromStorage = needsStorage(command)
+	} else if result.Outcome == health.Failed {
+		o.server.GaveUp(o.account)
 	}
 	if command == "IDLE" && err != nil {
 		o.session.IdleFailed(err)
@@ -261,7 +266,9 @@ func (p *Proxy) observeDelivery(ctx context.Context, r *Route, route *lmtp.Route
 		}
 		switch {
 		case accepted:
-			server.Served(health.LMTP, account, deliveryResult(err))
+			result := deliveryResult(err)
+			_, result.FromStorage = errors.AsType[*smtp.SMTPError](err)
+			server.Served(health.LMTP, account, result)
 		case route.DeferRefusal:
 			p.reportDeferredRefusal(server, account, err)
 		default:
@@ -276,12 +283,8 @@ func (p *Proxy) observeDelivery(ctx context.Context, r *Route, route *lmtp.Route
 	}
 	if r.hold != nil {
 		route.Failed = func() { p.director.Check(ctx, r.hold, health.LMTP) }
-		route.Waiting = func(queued bool) func() {
-			if queued { // the delay is another recipient's
-				return func() {}
-			}
-			return server.WaitingForDelivery(account, accepted, r.hold.Lost())
-		}
+		route.Waiting = func() func() { return server.Waiting(health.LMTP, account, accepted) }
+		route.Sent = func() func() { return server.SentMail(account) }
 		reportLateGreeting(server, account, route)
 	}
 }

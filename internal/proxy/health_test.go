@@ -54,9 +54,9 @@ func TestOutcomes(t *testing.T) {
 		{connectionResult, &imapclient.ByeError{Text: "Too many connections"}, health.Busy},
 		{connectionResult, &imapclient.ByeError{Text: "Disconnected: Auth process broken"}, health.Failed},
 		{connectionResult, &textproto.Error{Code: 421}, health.Busy},
-		{connectionResult, &textproto.Error{Code: 554}, health.Refused},
+		{connectionResult, &textproto.Error{Code: 554}, health.Unusable},
 		{connectionResult, passthrough.ErrTurnedAway, health.Unexplained},
-		{connectionResult, &imapclient.NetworkError{Op: "TLS", Err: errors.New("bad certificate")}, health.Refused},
+		{connectionResult, &imapclient.NetworkError{Op: "TLS", Err: errors.New("bad certificate")}, health.Unusable},
 
 		{imapLoginResult, nil, health.OK},
 		{imapLoginResult, no("LOGIN", "AUTHENTICATIONFAILED", "Authentication failed."), health.Neutral},
@@ -386,8 +386,8 @@ func TestProbe(t *testing.T) {
 func TestProbeOfLMTP(t *testing.T) {
 	for replies, want := range map[string]health.Outcome{
 		"220 ready\r\n250 ok\r\n":       health.OK,
-		"220 ready\r\n500 not LMTP\r\n": health.Refused,
-		"554 no service\r\n":            health.Refused,
+		"220 ready\r\n500 not LMTP\r\n": health.Unusable,
+		"554 no service\r\n":            health.Unusable,
 		"421 busy\r\n":                  health.Busy,
 	} {
 		ln, err := net.Listen("tcp", "127.0.0.1:0")

@@ -27,9 +27,10 @@ import (
 // smtpClosing is the reply of a server that has no room for a connection (RFC 5321 §4.2.2).
 const smtpClosing = 421
 
-// connectionResult judges an attempt to connect to a service and to read its greeting.
+// connectionResult judges an attempt to connect to a service and to read its greeting. Only Timeout and
+// Refused, and silence or a refusal while no session works, can end a server's sessions.
 func connectionResult(err error) health.Result {
-	outcome := health.Refused
+	outcome := health.Unusable // TLS, a wrong protocol, or a file that the node cannot read
 	switch {
 	case err == nil:
 		outcome = health.OK
@@ -37,6 +38,8 @@ func connectionResult(err error) health.Result {
 		outcome = health.Neutral
 	case isAuthOutage(err):
 		outcome = health.Failed
+	case isForbidden(err):
+		outcome = health.Unusable
 	case isDialError(err) && isTimeout(err):
 		outcome = health.Timeout
 	case isDialError(err):
@@ -204,7 +207,12 @@ func isLocal(err error) bool {
 			return true
 		}
 	}
-	return shortage.Is(err)
+	return shortage.Is(err) || errors.Is(err, syscall.ENOBUFS) || errors.Is(err, syscall.ENOMEM)
+}
+
+// isForbidden reports whether this machine's firewall or sandbox has prevented a new connection.
+func isForbidden(err error) bool {
+	return isDialError(err) && (errors.Is(err, syscall.EPERM) || errors.Is(err, syscall.EACCES))
 }
 
 // isNetworkFailure reports whether the server has not answered at all.
@@ -212,7 +220,8 @@ func isNetworkFailure(err error) bool { return isDialError(err) || isTimeout(err
 
 func isDialError(err error) bool {
 	e, ok := errors.AsType[*net.OpError](err)
-	return ok && e.Op == "dial"
+	_, ofLookup := errors.AsType[*net.DNSError](err)
+	return ok && e.Op == "dial" || ofLookup
 }
 
 func isTimeout(err error) bool {

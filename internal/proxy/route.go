@@ -138,6 +138,7 @@ func (r *Route) expiresOnRefusal() bool { return r.hold != nil && r.hold.Refused
 // follow finds the route of a login, and calls connect with it. connect takes over the duty to release
 // the route. If the login fails and the user may have another server by now, follow tries that one.
 func (p *Proxy) follow(ctx context.Context, l Login, connect func(*Route) error) (*Route, error) {
+	var last *Route // to which the login has gone
 	router := loginroute.Router[*Route]{
 		Find: func(fresh bool) (*Route, error) {
 			l.fresh = fresh
@@ -147,7 +148,10 @@ func (p *Proxy) follow(ctx context.Context, l Login, connect func(*Route) error)
 			}
 			return r, err
 		},
-		Connect: connect,
+		Connect: func(r *Route) error {
+			last = r
+			return connect(r)
+		},
 		MayHaveMoved: func(r *Route, err error) bool {
 			if r.hold != nil && isUnavailable(err) {
 				p.director.Check(ctx, r.hold, healthServices[l.Protocol])
@@ -159,6 +163,9 @@ func (p *Proxy) follow(ctx context.Context, l Login, connect func(*Route) error)
 		},
 	}
 	r, err := router.Follow()
+	if last != nil && p.refusesKnownLogin(l, err) && last.hold != nil && last.hold.AwaitsReturn() {
+		return nil, unavailable(errSubstituteRefuses)
+	}
 	if err != nil {
 		return nil, err
 	}
@@ -167,6 +174,9 @@ func (p *Proxy) follow(ctx context.Context, l Login, connect func(*Route) error)
 	p.named.add(r, l.Protocol)
 	return r, nil
 }
+
+var errSubstituteRefuses = errors.New("a substitute refuses a password that has just worked, " +
+	"and the user cannot return to the earlier server yet")
 
 // refusesKnownLogin reports whether err refuses credentials that have lately worked. Anybody can send others.
 func (p *Proxy) refusesKnownLogin(l Login, err error) bool {

@@ -79,6 +79,9 @@ func describeBackends(facts []BackendFacts) []Backend {
 	for i := range facts {
 		b := &facts[i]
 		state := cmp.Or(b.Decided, BackendOK)
+		if b.HangsFor >= criticalHang && b.Decided != backendDown {
+			state = stateOfKind[BackendFailing]
+		}
 		for _, p := range backendProblems(b) {
 			if !p.Isolated {
 				state = worse(state, stateOfKind[p.Kind])
@@ -123,7 +126,7 @@ func (c *checker) checkBackends() {
 		if deadHosts[b.host()] && !b.failsFor(health.IMAP) {
 			problems = slices.DeleteFunc(problems, isUnreachable) // one problem is enough for all ports
 		}
-		for _, p := range problems {
+		for _, p := range c.withPoolEffects(b, problems) {
 			if deadHosts[b.host()] && isUnreachable(p) {
 				p.protocols = protocolsOf(failing[b.host()]...)
 			}
@@ -136,6 +139,7 @@ func (c *checker) checkBackends() {
 			inUse[b.Upstream] = inUse[b.Upstream] || b.Decided == ""
 		}
 	}
+	c.checkZeroWeights()
 	for pool, used := range inUse {
 		if !used {
 			p := newProblem(UpstreamUnused, pool, "All backends of the [[upstream]] %s are drained or marked down.", pool)
@@ -207,6 +211,10 @@ func backendProblems(b *BackendFacts) []Problem {
 	if len(b.DeadAddresses) > 0 {
 		const text = "The backend %s accepts no connections at %s, so another of its addresses is used."
 		list = append(list, newProblem(BackendAddressDown, name, text, name, strings.Join(b.DeadAddresses, ", ")))
+	}
+	if b.ResolverFailure != nil {
+		p := newProblem(ResolverFailing, name, "The name of the backend %s cannot be resolved, so its last known addresses are used.", name)
+		list = append(list, p.because(b.ResolverFailure.Error()))
 	}
 	if b.Pool && len(b.Machines) > 0 {
 		const text = "The name of the backend %s has several addresses (%s), but a pool counts it as one machine."
@@ -354,6 +362,7 @@ func serviceProblem(b *BackendFacts, s health.Status) Problem {
 	switch {
 	case isUntrusted(s.Err):
 		p = newProblem(BackendUnreachable, name, "The certificate of the backend %s is not trusted, so %s fail.", name, service)
+		p.Impact = "This node opens no new connections to it. Established sessions stay."
 		p.Remedy = certificateRemedy(s.Err)
 		users = slices.Concat(b.Users, b.TurnedAway)
 	case isPlaintext(s.Err) && s.Service == health.IMAP:

@@ -120,6 +120,8 @@ type BackendFacts struct {
 	DeadAddresses     []string // accept no connections, although another address of the server does
 	Machines          []string // the addresses of its name, if several are of one family
 	RefusesAll        bool     // see callout.Verdict
+	ResolverFailure   error    // why its last known addresses are used
+	PoolServer
 }
 
 func (b *BackendFacts) name() string { return b.Upstream + "/" + b.Address }

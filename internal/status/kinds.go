@@ -22,6 +22,8 @@ const (
 
 	BackendUnreachable Kind = "backend_unreachable"
 	BackendAddressDown Kind = "backend_address_down"
+	ResolverFailing    Kind = "resolver_failing"
+	ReturnDelayed      Kind = "return_delayed"
 	BackendAmbiguous   Kind = "backend_ambiguous"
 	BackendFailing     Kind = "backend_failing"
 	BackendFull        Kind = "backend_full"
@@ -222,6 +224,14 @@ var classes = []class{{
 	kind: BackendAddressDown, severity: Warning, section: "an-address-of-a-backend-is-down",
 	impact: "Logins work as long as the other addresses do.",
 	remedy: "Repair that machine, or remove its address from DNS or from the [[upstream]].",
+}, {
+	kind: ResolverFailing, severity: Warning, section: "the-resolver-fails",
+	impact: "The node would miss a new address, and could not reach the backend after a restart.",
+	remedy: "Repair the name servers in /etc/resolv.conf, or the network to them.",
+}, {
+	kind: ReturnDelayed, severity: Warning, section: "users-wait-for-their-earlier-backend",
+	impact: "Their logins and their mail are deferred for up to two minutes.",
+	remedy: "Wait.",
 }, {
 	kind: BackendAmbiguous, severity: Warning, section: "a-name-in-a-pool-has-several-addresses",
 	impact: "Only the first address gets users. After it has failed, a user can be on two machines at once.",

@@ -297,6 +297,20 @@ groups:
         annotations:
           summary: 'The name of {{ $labels.subject }} has several addresses. List each machine in the pool.'
           runbook: docs/troubleshooting.md#a-name-in-a-pool-has-several-addresses
+      - alert: StarlingResolverFailing
+        expr: 'sum by (subject) (starling_problem{kind="resolver_failing"})'
+        for: 5m
+        labels: { severity: warning, kind: resolver_failing }
+        annotations:
+          summary: 'The name of the backend {{ $labels.subject }} cannot be resolved, so its last known addresses are used.'
+          runbook: docs/troubleshooting.md#the-resolver-fails
+      - alert: StarlingReturnDelayed
+        expr: 'sum by (subject) (starling_problem{kind="return_delayed"})'
+        for: 5m
+        labels: { severity: warning, kind: return_delayed }
+        annotations:
+          summary: 'Users for whom the backend {{ $labels.subject }} does not work keep waiting for their earlier backend.'
+          runbook: docs/troubleshooting.md#users-wait-for-their-earlier-backend
       - alert: StarlingMoveDelayed
         expr: 'sum by (subject) (starling_problem{kind="move_delayed"})'
         for: 10m

@@ -4,6 +4,7 @@ package pools
 
 import (
 	"context"
+	"errors"
 	"fmt"
 	"os"
 	"regexp"
@@ -24,6 +25,9 @@ const longCaches = "hard,nordirplus,actimeo=60"
 
 // withoutUserExpiry is release 0.14.0.
 const withoutUserExpiry = "e824d4e9"
+
+// leavingHangingServer is release 0.15.0.
+const leavingHangingServer = "034d9367"
 
 // An nfsPool is a node in front of two Dovecots on NFS.
 type nfsPool struct {
@@ -87,7 +91,7 @@ func (p *nfsPool) usersOf(server, count int) (users []string) {
 	return users
 }
 
-// deliver repeats a new mail until it is accepted, as an MTA does. One goroutine at a time may call it for a user.
+// deliver repeats a new mail until it is accepted, as an MTA does.
 func (p *nfsPool) deliver(user string) {
 	p.mu.Lock()
 	subject := fmt.Sprint("mail", len(p.sent[user]))
@@ -220,5 +224,48 @@ func TestNFSOutage(t *testing.T) {
 			p.t.Error("a user has failed over to a server that hangs too")
 		}
 		p.expectNoHarm()
+	})
+}
+
+// hangAlone lets only the first server lose the NFS server for over three minutes, while each of its users gets
+// two mails. It reports whether a user has moved.
+func (p *nfsPool) hangAlone() (hasMoved bool) {
+	const secondMail, outage = 140 * time.Second, 195 * time.Second
+	users := p.usersOf(0, 8)
+	for _, user := range users {
+		p.deliver(user)
+	}
+	restore, err := p.Filer.CutOff(p.Servers[0])
+	e2e.Must(p.t, err)
+	var senders sync.WaitGroup
+	for _, pause := range []time.Duration{secondMail, outage - secondMail} {
+		for _, user := range users {
+			senders.Go(func() { p.deliver(user) })
+		}
+		testwait.Pace(p.t.Context(), pause)
+	}
+	log, logErr := p.Servers[1].DovecotLog()
+	err = restore()
+	senders.Wait()
+	e2e.Must(p.t, errors.Join(err, logErr))
+	return strings.Contains(log, "saved mail")
+}
+
+func TestNFSAlone(t *testing.T) {
+	onNFS(t, thisRelease, func(p *nfsPool) {
+		if p.hangAlone() {
+			p.t.Error("a user has failed over from a server that may still store a mail")
+		}
+		p.expectNoHarm()
+	})
+}
+
+// TestNFSAloneControl shows that TestNFSAlone provokes a failover.
+func TestNFSAloneControl(t *testing.T) {
+	older := func(t *testing.T) string { return e2e.BuildRelease(t, leavingHangingServer) }
+	onNFS(t, older, func(p *nfsPool) {
+		if !p.hangAlone() {
+			p.t.Error("no user has moved")
+		}
 	})
 }

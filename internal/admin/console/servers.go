@@ -1,6 +1,7 @@
 package console
 
 import (
+	"fmt"
 	"strings"
 
 	"github.com/starling-mail/starling/internal/admin"
@@ -100,11 +101,26 @@ func serverSubject(v *visit) (string, error) {
 
 // setServer changes the state of a server, and returns a notice that begins with done.
 func (v *visit) setServer(state, done string) (string, error) {
+	if state == "draining" {
+		if err := v.checkDrainWait(); err != nil {
+			return "", err
+		}
+	}
 	d, err := do(v, admin.ChangeServer{Server: v.field("server"), State: &state})
 	if d.Warning != "" {
 		done += " " + d.Warning
 	}
 	return done + unreached(d), err
+}
+
+// checkDrainWait refuses a drain that would keep the browser waiting.
+func (v *visit) checkDrainWait() error {
+	delay, err := do(v, admin.GetDrainWait{Server: v.field("server")})
+	if err != nil || delay.Seconds == 0 {
+		return err
+	}
+	const text = "users have just had to leave %s, and could lose mail if they returned to it now; try again in %d seconds"
+	return refuse(mailbox.Cannot, fmt.Sprintf(text, delay.Vacated, delay.Seconds))
 }
 
 // unreached returns a further sentence for the notice about a decision, or "".

@@ -13,6 +13,7 @@ import (
 type fakePool struct {
 	servers []admin.UpstreamServer
 	moved   string
+	wait    admin.DrainWait
 }
 
 func (p *fakePool) Servers(context.Context) (admin.Servers, error) {
@@ -36,6 +37,8 @@ func (p *fakePool) Change(_ context.Context, c admin.ChangeServer) (admin.Decide
 	}
 	return admin.Decided{Unanswered: []string{"n3"}}, nil
 }
+
+func (p *fakePool) DrainWait(string) (admin.DrainWait, error) { return p.wait, nil }
 
 // TestServers lets an administrator take a server out of use, and move a user.
 func TestServers(t *testing.T) {

@@ -66,10 +66,7 @@ type Options struct {
 	// Began is set if the sessions were readmitted while another node's Plan was waiting. Grace counts
 	// from then.
 	Began time.Time
-	// ServerDown is set for a Failover, and reports whether the old server is unreachable or marked as down. Until
-	// then, a delivery that the server has got completely awaits its reply, even after its user has left.
-	ServerDown func() bool
-	Log        zerolog.Logger
+	Log   zerolog.Logger
 }
 
 // NewPlan returns a Plan without sessions. It has a timer only while it has some.
@@ -90,9 +87,6 @@ func NewPlan(cause Cause, o Options) *Plan {
 
 // Reason returns Options.Reason.
 func (p *Plan) Reason() Reason { return p.o.Reason }
-
-// AwaitsReplies reports whether complete deliveries may outlast the Plan now; see Options.ServerDown.
-func (p *Plan) AwaitsReplies() bool { return p.o.ServerDown != nil && !p.o.ServerDown() }
 
 // Urgent reports whether the Plan waits for no work, because of its cause or after Force.
 func (p *Plan) Urgent() bool {

@@ -39,8 +39,6 @@ type policy struct {
 	// awaits are the activities that may outlast the grace period. With Running, no connection is ever
 	// closed by force.
 	awaits Activity
-	// replyWait is the silence up to which Delivering may outlast the grace period.
-	replyWait time.Duration
 	// admitsAfter is the wait after which Progress.Admitting is set. 0: never.
 	admitsAfter time.Duration
 	// finishesDownloads lets a Downloader's running download send all its messages.
@@ -54,7 +52,7 @@ type policy struct {
 var policies = [...]policy{
 	Reload:            {},
 	PassthroughReload: {awaits: Running},
-	Failover:          {replyWait: MaxStoragePause},
+	Failover:          {awaits: Delivering},
 	Shutdown:          {},
 	TimedShutdown:     {awaits: Running},
 	NodeDrain:         {awaits: Running | Downloading, finishesDownloads: true},
@@ -131,8 +129,6 @@ func (p policy) keeps(s status, grace time.Duration) bool {
 	case p.urgent:
 		return false
 	case s.activity&p.awaits != 0:
-		return true
-	case s.activity&Delivering != 0 && p.replyWait > 0 && s.silence < p.replyWait:
 		return true
 	case s.unrepeatable():
 		return s.waited < grace

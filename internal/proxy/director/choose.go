@@ -59,15 +59,35 @@ func best(u *user, list []choice) choice {
 	})
 }
 
-// withoutZeroWeights leaves out the servers of weight 0, unless there are no others or an administrator has
-// chosen them. The caller must not change the result.
-func withoutZeroWeights(list []choice) []choice {
-	hasWeight := func(c choice) bool { return c.weight > 0 }
-	isLeftOut := func(c choice) bool { return c.weight == 0 && !c.chosen }
-	if !slices.ContainsFunc(list, isLeftOut) || !slices.ContainsFunc(list, hasWeight) {
+// without returns the servers that do not match. The caller must not change the result.
+func without(list []choice, match func(choice) bool) []choice {
+	if !slices.ContainsFunc(list, match) {
 		return list
 	}
-	return slices.DeleteFunc(slices.Clone(list), isLeftOut)
+	return slices.DeleteFunc(slices.Clone(list), match)
+}
+
+// withoutUnlessAll is without, unless all servers match.
+func withoutUnlessAll(list []choice, match func(choice) bool) []choice {
+	if rest := without(list, match); len(rest) > 0 {
+		return rest
+	}
+	return list
+}
+
+func (c choice) hasZeroWeight() bool { return c.weight == 0 }
+
+// withoutZeroWeights leaves out the servers of weight 0, unless there are no others.
+func withoutZeroWeights(list []choice) []choice { return withoutUnlessAll(list, choice.hasZeroWeight) }
+
+// eligible returns the allowed servers that u may get as a new user. A server of weight 0 is only for the users
+// whom an administrator has put there, unless all servers in use have that weight. d.mu is held.
+func (d *Director) eligible(u *user, allowed []choice) []choice {
+	hasWeight := func(c choice) bool { return !c.hasZeroWeight() }
+	if len(allowed) <= 1 || !slices.ContainsFunc(d.pools[u.pool].inUse, hasWeight) {
+		return allowed
+	}
+	return without(allowed, func(c choice) bool { return c.hasZeroWeight() && !c.chosen })
 }
 
 // homeOf returns the server that the hash and the weights give u, whatever its state. It returns nil if
@@ -82,24 +102,56 @@ func (d *Director) homeOf(u *user) *server {
 	return slices.MinFunc(withoutZeroWeights(p.all), byScore).server
 }
 
-// choose returns the server for a user whom no node has connected. substitute is the hash of the server on which
-// the user has not expired yet, or 0. candidates must not be empty. The caller has read them, because decisions
-// can change at any moment. d.mu is held.
-func (d *Director) choose(u *user, candidates []choice, substitute uint64) *server {
+// choose returns the server for a user whom no node has connected, or nil if the user must wait for outdated
+// caches to expire. insists means that an administrator's order overrides these. candidates must not be empty.
+// The caller has read them, because decisions can change at any moment. d.mu is held.
+func (d *Director) choose(u *user, candidates []choice, recent recentUse) (s *server, insists bool) {
 	allowed := d.allowed(u)
 	if len(allowed) == 0 {
-		return candidates[0].server
+		return candidates[0].server, true
 	}
-	list := d.withoutExcluded(u, allowed)
-	last := find(list, substitute)
-	next := best(u, d.withoutHanging(u, withoutZeroWeights(list)))
-	if last != nil && !next.chosen && last.keeps(u, next.server) {
-		return last
+	if u.domain != nil || len(allowed) == 1 && d.hasJustBeenMoved(u, allowed[0].server) {
+		return allowed[0].server, true
 	}
-	return next.server
+	current := without(allowed, func(c choice) bool { return recent.isOutdated(c.server) })
+	if own := d.unfinishedOn(u, current, recent.last); own != nil {
+		return own, false
+	}
+
+	eligible := d.withoutExcluded(u, d.eligible(u, allowed))
+	list := without(eligible, func(c choice) bool { return recent.isOutdated(c.server) })
+	last := d.serverWithHash(u.pool, recent.last)
+	anyWorks := slices.ContainsFunc(list, func(c choice) bool { return c.condition < failing })
+	if last != nil && !d.InUse(last.id) && !anyWorks {
+		return best(u, withoutHanging(eligible)).server, true
+	}
+	if len(list) == 0 {
+		return find(current, recent.last), false
+	}
+	next := best(u, withoutHanging(list))
+	if find(list, recent.last) != nil && !next.chosen && last.keeps(u, next.server) {
+		return last, false
+	}
+	return next.server, false
 }
 
-// keeps reports whether a substitute keeps a user who would otherwise get the server next.
+// unfinishedOn returns the server in a list from which u may not fail over, or nil. last is recentUse.last.
+// d.mu is held.
+func (d *Director) unfinishedOn(u *user, list []choice, last uint64) *server {
+	for _, c := range list {
+		if d.isUnanswered(u, c.server) {
+			return c.server
+		}
+	}
+	for _, c := range list {
+		if c.hangs && (c.hash == last || last == 0 && c.server == d.homeOf(u)) {
+			return c.server
+		}
+	}
+	return nil
+}
+
+// keeps reports whether the last server keeps a user who would otherwise get the server next.
 func (s *server) keeps(u *user, next *server) bool {
 	isFull := slices.ContainsFunc(s.statuses, func(status health.Status) bool { return conditionOf(status) == full })
 	if !isFull && s.condition < failing && !s.health.FailedFor(u.name) {

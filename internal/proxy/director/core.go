@@ -223,8 +223,9 @@ func (c *core) ask(u *user, kind byte) <-chan struct{} {
 	done := make(chan struct{})
 	u.round++
 	u.asked = kind
-	u.wanted = kind != askServer
+	u.wanted = kind != askServer && kind != askOutdated
 	u.votes, u.inUse, u.keptOn = 0, 0, 0
+	u.outdatedFor = 0
 	u.answered = ^c.live // voters without a session will not answer
 	u.done = done
 	c.send(task{question{kind, u.key, u.server.hash}, u, u.round})
@@ -260,7 +261,7 @@ func (c *core) grant(u *user) bool {
 	}
 	u.granted = c.announced && c.suffice(u.votes)
 	if u.granted {
-		u.asked = askConsent // a remaining voter's substitute is outdated
+		u.asked = askConsent // a remaining voter has missed a part of the history
 	}
 	return u.granted
 }
@@ -351,7 +352,7 @@ func (c *core) count(l *link, t task, v vote) {
 	if u.round != t.round {
 		return
 	}
-	isOlderVoter := t.kind == askConsentUnlessKept && v.kind == none
+	isOlderVoter := u.wanted && t.kind != askConsent && v.kind == none
 	if isOlderVoter {
 		t.kind = askConsent
 		l.queue = append(l.queue, t)
@@ -362,11 +363,13 @@ func (c *core) count(l *link, t task, v vote) {
 	case yes:
 		u.votes |= l.bit
 	case inUse:
-		u.inUse = v.server
+		u.inUse = v.value
 	case kept:
-		u.keptOn = v.server
-	case none: // the voter would consent to any server
-		if t.kind == askServer {
+		u.keptOn = v.value
+	case outdated:
+		u.outdatedFor = time.Duration(v.value)
+	case none: // the voter would consent to the server
+		if t.kind == askServer || t.kind == askOutdated {
 			u.votes |= l.bit
 		}
 	}

@@ -46,12 +46,6 @@ func (d *Director) AdmitRecipient(h *Hold) error {
 	if admitted {
 		return nil
 	}
-	d.mu.Lock()
-	defer d.mu.Unlock()
-	d.assess(s)
-	if s.condition == failing { // otherwise only the users whose mail is let through could leave
-		s.health.Performed(health.LMTP, health.Operation(health.LMTP), h.u.name, health.Late)
-	}
 	return s.holdBackReason()
 }
 
@@ -67,10 +61,10 @@ func (d *Director) AdmitMessage(h *Hold) error {
 		return nil
 	}
 	u := d.groupOf(s.pool, h.u.name)
-	if !slices.ContainsFunc(withoutZeroWeights(d.allowed(u)), s.isWorseThan) {
+	if !slices.ContainsFunc(d.eligible(u, d.allowed(u)), s.isWorseThan) {
 		return nil
 	}
-	if d.excludedServer(u) != s {
+	if d.excludedServer(u) != s && !d.mustStay(u, s) {
 		d.beginFailover(u, s, health.OwnFailure{Operation: health.Operation(health.LMTP)})
 	}
 	return errInboxesReplaced
@@ -80,11 +74,10 @@ func (d *Director) AdmitMessage(h *Hold) error {
 func (d *Director) ReplacesInboxes(id string) bool {
 	d.mu.Lock()
 	defer d.mu.Unlock()
-	for s := range d.servers {
-		if s.id == id {
-			d.assess(s)
-			return s.replacesInboxes
-		}
+	s := d.serverNamed(id)
+	if s == nil {
+		return false
 	}
-	return false
+	d.assess(s)
+	return s.replacesInboxes
 }

@@ -4,6 +4,7 @@ import (
 	"context"
 	"fmt"
 	"math/rand/v2"
+	"slices"
 	"sync/atomic"
 	"testing"
 	"time"
@@ -92,6 +93,9 @@ func (s *deliverySim) attempt(ctx context.Context, d *Director, name string) (de
 	server := d.healthOf(h.Address())
 	switch {
 	case h.Address() != "a":
+		if d.InUse("pool/a") && slices.ContainsFunc(s.nodes, func(d *Director) bool { return d.healthOf("a").HasUnanswered(name) }) {
+			s.t.Errorf("%s has failed over from a mail that may still be stored", name)
+		}
 		server.Served(health.LMTP, name, resultOK)
 		return true
 	case s.fault == returnsErrors:
@@ -101,18 +105,18 @@ func (s *deliverySim) attempt(ctx context.Context, d *Director, name string) (de
 	case s.fault == hangs:
 		answered := server.Waiting(health.LMTP, name, true)
 		defer answered()
+		server.SentMail(name)
 		session := beginSession(h, ending.Writing|ending.Delivering)
-		session.work.Touch(time.Now())
 		defer session.Close()
-		for ctx.Err() == nil && !session.work.Ended() {
-			sleep(ctx, time.Second, nil)
+		for timeout := time.Now().Add(time.Minute); time.Now().Before(timeout) && !session.work.Ended(); {
+			sleep(s.t.Context(), time.Second, nil)
 		}
 	}
 	return false
 }
 
 func (s *deliverySim) run(r *rand.Rand) {
-	const limit = 7 * time.Minute // a mail can wait behind one failover, and then hang itself
+	const limit = 7 * time.Minute // the users of a hanging server wait for the operator
 	anyNode := func() *Director { return s.nodes[r.IntN(len(s.nodes))] }
 	anyNode().Decide(s.t.Context(), Weight+"pool/a", "400")
 	var clients []*Hold
@@ -126,6 +130,8 @@ func (s *deliverySim) run(r *rand.Rand) {
 		anyNode().failFor(health.LMTP, "a")
 	case hangs:
 		anyNode().failFor(health.Commands, "a")
+		operator := time.AfterFunc(5*time.Minute, func() { s.nodes[0].Decide(s.t.Context(), State+"pool/a", Down) })
+		defer operator.Stop()
 	case lacksMount:
 		anyNode().loseMount("a")
 	}

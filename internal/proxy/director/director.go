@@ -91,7 +91,8 @@ type Director struct {
 
 	unfinishedRelocations map[string]int // by pool; see CountRelocation
 
-	exclusions lru.Map[uint64, exclusion] // by user.key
+	exclusions  lru.Map[uint64, exclusion] // by user.key
+	vacancyEnds map[string]time.Time       // by server.id, according to this node; see vacate
 
 	placing  sync.Mutex // held while placements change
 	outdated sync.Map   // the names of the nodes that run 0.7.0 or an earlier release
@@ -141,6 +142,7 @@ func New(o Options) (*Director, error) {
 	d.ctx, d.stop = context.WithCancel(context.Background())
 	d.core = core{members: []string{d.self}, links: map[string]*link{}, users: map[uint64]*user{}}
 	d.unfinishedRelocations = map[string]int{}
+	d.vacancyEnds = map[string]time.Time{}
 	d.onLink = func(l *link) { d.start(func(ctx context.Context) { d.runLink(ctx, l) }) }
 	d.view = clusterView{
 		seen:       map[string]instant{},

@@ -2,54 +2,80 @@ package director
 
 import (
 	"cmp"
+	"fmt"
 	"time"
 )
 
-// A substitute is any server other than a user's home, which the hash and the weights give. The voters keep
-// a user on a substitute until the user expires (docs/internals/design/pools.md#user-expiry).
+// This file tells the voters which server has served a user, and applies their answers. A user's home is the
+// server that the hash and the weights give. Any other one is a substitute.
 
-// UserExpiry is how long a user stays on a substitute after the last connection. For a minute, the NFS cache of
-// the user's home may lead to an index log that the substitute has rotated. Mail that it notes there is lost.
-const UserExpiry = 2 * time.Minute
-
-// maxSubstitutes limits the records of a voter. This many take about 120 MB of heap.
-const maxSubstitutes = 1_000_000
-
-// A substitute is a voter's record of the server that a user has used last.
-type substitute struct {
-	server  uint64
-	expires instant
+// A recentUse is the part of a user's history that the voters have told this node.
+type recentUse struct {
+	last     uint64               // the hash of the last server, or 0
+	outdated map[uint64]time.Time // until when, by the hash of a server
 }
 
-// keep answers askKeep. The question may be late, so it does not count if the user is on another server.
-func (v *voter) keep(now instant, q question) {
-	current := v.serverOf(q.user)
-	switch {
-	case q.server == 0:
-		v.substitutes.Remove(q.user)
-	case current == 0 || current == q.server:
-		*v.substitutes.Limited(q.user, maxSubstitutes) = substitute{server: q.server, expires: now.add(UserExpiry)}
+// learn takes the votes of the last round, and reports whether they have brought news.
+func (r *recentUse) learn(u *user) (isNews bool) {
+	if u.keptOn != 0 && u.keptOn != r.last {
+		r.last = u.keptOn
+		isNews = true
 	}
-}
-
-// substituteOf returns the substitute of a user who has not expired, or 0.
-func (v *voter) substituteOf(now instant, user uint64) uint64 {
-	s := v.substitutes.Get(user)
-	if s == nil || now >= s.expires {
-		return 0
+	if u.outdatedFor > 0 && !r.isOutdated(u.server) {
+		r.markOutdated(u.server.hash, min(u.outdatedFor, UserExpiry))
+		isNews = true
 	}
-	return s.server
+	return isNews
 }
 
-// forgetExpired frees the memory of expired users.
-func (v *voter) forgetExpired(now instant) {
-	for v.substitutes.Size() > 0 && now >= v.substitutes.Oldest().expires {
-		v.substitutes.RemoveOldest()
+func (r *recentUse) markOutdated(server uint64, wait time.Duration) {
+	if r.outdated == nil {
+		r.outdated = map[uint64]time.Time{}
 	}
+	r.outdated[server] = time.Now().Add(wait)
 }
 
-// Served reports that the server has let the user in, or has stored a mail. Only then does a substitute
-// keep the user. It may be called after Release.
+func (r *recentUse) isOutdated(s *server) bool {
+	until, ok := r.outdated[s.hash]
+	return ok && time.Now().Before(until)
+}
+
+// remaining returns the time until the first of the outdated servers may be used again.
+func (r *recentUse) remaining() time.Duration {
+	shortest := UserExpiry
+	for _, until := range r.outdated {
+		if wait := time.Until(until); wait > 0 {
+			shortest = min(shortest, wait)
+		}
+	}
+	return shortest
+}
+
+// localUse returns the history of u according to this node's voter. d.mu is held.
+func (d *Director) localUse(now instant, u *user) (recent recentUse) {
+	d.voting.Lock()
+	defer d.voting.Unlock()
+	h := d.voter.historyOf(now, u.key)
+	if h == nil {
+		return recent
+	}
+	for _, earlier := range h.earlier {
+		recent.markOutdated(earlier.server, h.outdatedFor(now, earlier.server))
+	}
+	if !h.hasLeft || len(h.earlier) > 0 {
+		recent.last = h.last.server
+	}
+	return recent
+}
+
+// errOutdatedCache returns the reason why a user gets no server yet.
+func errOutdatedCache(wait time.Duration) error {
+	return fmt.Errorf("the user's last server does not work, and the user may return to an earlier one only in %v",
+		wait.Round(time.Second))
+}
+
+// Served reports that the server has let the user in, or has stored a mail. Only then do the voters note
+// it. It may be called after Release.
 func (h *Hold) Served() {
 	h.d.mu.Lock()
 	defer h.d.mu.Unlock()
@@ -60,9 +86,9 @@ func (h *Hold) Served() {
 }
 
 // Refused reports that the server has refused an account that has worked before. If the user is there only
-// because it has not expired yet, that ends, and the result is true: the next attempt gets another server.
-// It may be called after Release.
-func (h *Hold) Refused() (hasExpired bool) {
+// because it has not expired yet, the result is true: a later attempt gets another server. It may be called
+// after Release.
+func (h *Hold) Refused() (getsAnother bool) {
 	d := h.d
 	d.mu.Lock()
 	defer d.mu.Unlock()
@@ -70,75 +96,39 @@ func (h *Hold) Refused() (hasExpired bool) {
 	if !group.kept || h.u.served {
 		return false
 	}
-	group.kept = false
+	if wait := time.Until(group.mayReturnAt); wait > 0 {
+		d.noteWait(h.u.server, wait)
+	} else {
+		group.kept = false
+	}
+	h.u.server.health.Avoid(group.name)
 	d.send(task{question: question{kind: askKeep, user: group.key}})
 	return true
 }
 
-// updateExpiry tells the voters the result of a user's connections to a substitute. d.mu is held.
+// AwaitsReturn reports whether the user would be on another server if that one's cache were not outdated.
+func (h *Hold) AwaitsReturn() bool {
+	h.d.mu.Lock()
+	defer h.d.mu.Unlock()
+	return !h.u.served && time.Now().Before(cmp.Or(h.u.domain, h.u).mayReturnAt)
+}
+
+// updateExpiry tells the voters the result of a user's connections. They note the home too, because the next
+// node may have other servers or weights. d.mu is held.
 func (d *Director) updateExpiry(u *user) {
 	group := cmp.Or(u.domain, u)
-	if u.server == d.homeOf(group) {
-		return
+	s := u.server
+	isUnanswered := s.health.HasUnanswered(u.name)
+	if isUnanswered {
+		d.addUnanswered(s, group.key)
 	}
-	switch {
-	case u.served && !u.leaving && d.InUse(u.server.id):
-		d.send(task{question: question{kind: askKeep, user: group.key, server: u.server.hash}})
-	case u.server.health.FailedFor(u.name): // other nodes do not know of the failure
+	if u.served || isUnanswered {
+		d.send(task{question: question{kind: askKeep, user: group.key, server: s.hash}})
+		s.lastServed = time.Now()
+		d.noteVacancy(s)
+	}
+	hasFailed := u.leaving || !u.served && s.health.FailedFor(u.name) // other nodes do not know of it
+	if hasFailed && !d.mustStay(group, s) && s != d.homeOf(group) {
 		d.send(task{question: question{kind: askKeep, user: group.key}})
 	}
-}
-
-// expireUsersOfUnusedServers lets this node's voter forget the substitutes that are drained or down. Such a
-// server may come back upgraded, and with weight 0.
-func (d *Director) expireUsersOfUnusedServers() {
-	unused := map[uint64]bool{}
-	d.mu.Lock()
-	for s := range d.servers {
-		if !d.InUse(s.id) {
-			unused[s.hash] = true
-		}
-	}
-	d.mu.Unlock()
-	if len(unused) == 0 {
-		return
-	}
-	d.voting.Lock()
-	defer d.voting.Unlock()
-	for user, s := range d.voter.substitutes.All() {
-		if unused[s.server] {
-			d.voter.substitutes.Remove(user)
-		}
-	}
-}
-
-// knownSubstitute returns the substitute of u according to this node's voter, or 0. d.mu is held.
-func (d *Director) knownSubstitute(now instant, u *user) uint64 {
-	d.voting.Lock()
-	defer d.voting.Unlock()
-	return d.voter.substituteOf(now, u.key)
-}
-
-// A Return is the moment at which a server has come back into use.
-type Return struct {
-	Server string // UPSTREAM/ADDRESS
-	At     time.Time
-}
-
-// LastReturn returns the server of a pool that has come back last, as far as this node knows, except for one
-// (UPSTREAM/ADDRESS). ok is false if none has within UserExpiry.
-func (d *Director) LastReturn(pool, except string) (last Return, ok bool) {
-	d.mu.Lock()
-	defer d.mu.Unlock()
-	for s := range d.servers {
-		if s.pool != pool || s.id == except || !d.InUse(s.id) || s.condition >= failing {
-			continue
-		}
-		for _, at := range []time.Time{d.o.Decisions.returnedAt(s.id), s.lastDead, s.lastFailing} {
-			if at.After(last.At) {
-				last = Return{Server: s.id, At: at}
-			}
-		}
-	}
-	return last, time.Since(last.At) < UserExpiry
 }

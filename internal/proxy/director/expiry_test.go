@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"github.com/starling-mail/starling/internal/proxy/health"
+	"github.com/starling-mail/starling/mailbox"
 )
 
 // An expirySite has three nodes. The user's home is the server a, and the last connection went to b.
@@ -96,10 +97,11 @@ func TestUserExpiry(t *testing.T) {
 		s.expectMap(0, "a", false)
 		s.visit(0, "a")
 		s.expectMap(1, "a", false)
+		elapse(2 * UserExpiry)
 		for _, d := range s.nodes {
 			d.voting.Lock()
-			if size := d.voter.substitutes.Size(); size > 0 {
-				t.Errorf("%s remembers %d substitutes", d.self, size)
+			if size := d.voter.histories.Size(); size > 0 {
+				t.Errorf("%s remembers %d users", d.self, size)
 			}
 			d.voting.Unlock()
 		}
@@ -143,8 +145,9 @@ func TestEarlyExpiry(t *testing.T) {
 	for name, event := range map[string]func(*expirySite){
 		"drained": func(s *expirySite) { s.decide(State+"pool/b", Draining) },
 		"down":    func(s *expirySite) { s.decide(State+"pool/b", Down) },
-		"drained and up again": func(s *expirySite) {
+		"drained and up again with weight 0": func(s *expirySite) {
 			s.decide(State+"pool/b", Draining)
+			s.decide(Weight+"pool/b", "0")
 			s.decide(State+"pool/b", "")
 		},
 		"removed on this node only": func(s *expirySite) {
@@ -236,8 +239,8 @@ func TestOutdatedSubstitute(t *testing.T) {
 		elapse(movePause)
 		for _, d := range s.nodes[:2] {
 			d.voting.Lock()
-			for user := range d.voter.substitutes.All() {
-				d.voter.substitutes.Remove(user)
+			for user := range d.voter.histories.All() {
+				d.voter.histories.Remove(user)
 			}
 			d.voting.Unlock()
 		}
@@ -254,44 +257,167 @@ func TestOutdatedSubstitute(t *testing.T) {
 	})
 }
 
-func TestLastReturn(t *testing.T) {
+// afterFailover runs a test when the user has been served on a, has failed over to b, and a works again.
+func afterFailover(t *testing.T, test func(*testing.T, *expirySite, time.Time)) {
+	afterSubstitute(t, func(t *testing.T, s *expirySite) {
+		elapse(UserExpiry)
+		s.visit(0, "a")
+		left := time.Now()
+		s.stop("a")
+		s.visit(1, "b")
+		s.heal()
+		elapse(lease)
+		test(t, s, left)
+	})
+}
+
+// stop makes a server unreachable for all nodes.
+func (s *expirySite) stop(server string) {
+	s.separate(server, "n1", "n2", "n3")
+	elapse(2 * isolatedAfter)
+}
+
+func (s *expirySite) expectWait(node int) {
+	s.t.Helper()
+	d := s.nodes[node]
+	h, err := d.Hold(s.t.Context(), "pool", expiringUser)
+	if mailbox.KindOf(err) != mailbox.Unavailable {
+		s.t.Fatalf("node %d gives the server %s (%v)", node, h.Address(), err)
+	}
+	if address, _, err := d.ServerOf(s.t.Context(), "pool", expiringUser); err == nil {
+		s.t.Errorf("the map names %s", address)
+	}
+}
+
+// TestNoEarlyReturn: the substitute stops, and the user waits until two minutes after leaving the first server.
+func TestNoEarlyReturn(t *testing.T) {
+	afterFailover(t, func(t *testing.T, s *expirySite, left time.Time) {
+		s.stop("b")
+		for node := range s.nodes {
+			s.expectWait(node)
+		}
+		shown := s.nodes[0].Health().Servers["pool/b"].UsersWaitFor
+		remaining := time.Until(left.Add(UserExpiry))
+		if (shown - remaining).Abs() > time.Second {
+			t.Errorf("operators see a wait of %v, want %v", shown, remaining)
+		}
+		if other := s.nodes[0].mustHold(t, "eve@example.net"); other.Address() != "a" {
+			t.Errorf("a user who has never left gets %s", other.Address())
+		}
+		elapse(remaining - time.Second)
+		s.expectWait(2)
+		elapse(time.Second)
+		s.visit(2, "a")
+	})
+}
+
+func TestEndsOfWaitForReturn(t *testing.T) {
 	for name, tt := range map[string]struct {
 		event func(*expirySite)
 		want  string
 	}{
-		"up":           {func(*expirySite) {}, "pool/a"},
-		"long ago":     {func(*expirySite) { elapse(UserExpiry) }, ""},
-		"drained anew": {func(s *expirySite) { s.decide(State+"pool/a", Draining) }, ""},
-		"up repeated": {func(s *expirySite) {
-			elapse(UserExpiry)
-			s.decide(State+"pool/a", "")
-		}, ""},
-		"the drained server itself": {func(s *expirySite) {
-			elapse(UserExpiry)
+		"down": {func(s *expirySite) { s.decide(State+"pool/b", Down) }, "a"},
+		"move": {func(s *expirySite) {
+			s.decide(Moved+"pool/"+expiringUser, "pool/a")
+			s.decide(Moved+"pool/"+DomainOf(expiringUser), "pool/a")
+		}, "a"},
+		"a third server": {func(s *expirySite) { s.decide(Weight+"pool/c", "1") }, "c"},
+		"down beside a third server": {func(s *expirySite) {
+			s.decide(Weight+"pool/c", "1")
 			s.decide(State+"pool/b", Down)
-			s.decide(State+"pool/b", "")
-		}, ""},
-		"deliveries work again": {func(s *expirySite) {
-			elapse(UserExpiry)
-			s.nodes[1].failFor(health.LMTP, "a")
-			s.nodes[1].healthOf("a").Served(health.LMTP, "bob", resultOK)
-			elapse(time.Second)
-		}, "pool/a"},
-		"a restart": {func(s *expirySite) {
-			s.separate("n2", "c")
-			elapse(UserExpiry)
+		}, "c"},
+		"the substitute is back": {func(s *expirySite) {
 			s.heal()
-			elapse(lease * 2)
-		}, "pool/c"},
+			elapse(lease)
+		}, "b"},
 	} {
 		t.Run(name, func(t *testing.T) {
-			afterSubstitute(t, func(t *testing.T, s *expirySite) {
+			afterFailover(t, func(t *testing.T, s *expirySite, _ time.Time) {
+				s.stop("b")
+				s.expectWait(0)
 				tt.event(s)
-				last, ok := s.nodes[1].LastReturn("pool", "pool/b")
-				if ok != (tt.want != "") || ok && last.Server != tt.want {
-					t.Errorf("got %+v, %t", last, ok)
-				}
+				s.expectMap(1, tt.want, tt.want == "b")
+				s.visit(1, tt.want)
 			})
 		})
 	}
+}
+
+// TestHalfWorkingSubstitute: it goes on serving the user, which does not prolong the wait.
+func TestHalfWorkingSubstitute(t *testing.T) {
+	afterFailover(t, func(t *testing.T, s *expirySite, left time.Time) {
+		refuse := func() (awaitsReturn bool) {
+			h := s.attempt(0, "b")
+			h.Release()
+			if !h.Refused() {
+				t.Error("the refusal is permanent")
+			}
+			elapse(10 * time.Millisecond)
+			return h.AwaitsReturn()
+		}
+		for time.Since(left) < UserExpiry-lease {
+			refuse()
+			if !refuse() || s.nodes[0].Health().Servers["pool/b"].UsersWaitFor == 0 {
+				t.Error("the node does not know of the wait")
+			}
+			s.visit(1, "b")
+			elapse(lease / 2)
+		}
+		refuse()
+		elapse(lease)
+		s.visit(0, "a")
+	})
+}
+
+// TestLastServerOutranksNewHome: a node with other weights or servers leaves the user on the usual server.
+func TestLastServerOutranksNewHome(t *testing.T) {
+	afterSubstitute(t, func(t *testing.T, s *expirySite) {
+		elapse(UserExpiry)
+		s.visit(0, "a")
+		s.decide(Weight+"pool/a", "1")
+		s.decide(Weight+"pool/b", "1000000")
+		s.visit(1, "a")
+		s.decide(Weight+"pool/a", "0")
+		s.visit(1, "b")
+		s.decide(Weight+"pool/a", "1000000")
+		s.decide(Weight+"pool/b", "0")
+		s.visit(2, "b")
+	})
+}
+
+// TestOldMoveSendsNobodyBackEarly: only a new order overrides the wait.
+func TestOldMoveSendsNobodyBackEarly(t *testing.T) {
+	onTwoServers(t, func(t *testing.T, n *network, nodes []*Director) {
+		s := &expirySite{network: n, nodes: nodes}
+		s.decide(Moved+expiringUser, "pool/a")
+		elapse(UserExpiry)
+		s.visit(0, "a")
+		s.stop("a")
+		s.visit(1, "b")
+		s.heal()
+		elapse(lease)
+		h := s.attempt(2, "b")
+		releaseOnDemand(t, h)
+		if mustLeave(h) {
+			t.Error("the user is sent back")
+		}
+		elapse(UserExpiry)
+		s.visit(0, "a")
+	})
+}
+
+// TestHistoryOutlastsNode: the node that has served the user on the substitute crashes.
+func TestHistoryOutlastsNode(t *testing.T) {
+	inBubble(t, 0, func(t *testing.T, n *network) {
+		s := &expirySite{network: n, nodes: n.startAll("n1", "n2", "n3", "n4")}
+		s.decide(Weight+"pool/a", "1000000")
+		s.decide(State+"pool/c", Down)
+		s.visit(0, "a")
+		s.decide(State+"pool/a", Draining)
+		s.attempt(3, "b").Served()
+		s.decide(State+"pool/a", "")
+		s.kill("n4")
+		elapse(2 * lease)
+		s.visit(0, "b")
+	})
 }

@@ -269,7 +269,7 @@ func TestFailureDuringFailover(t *testing.T) {
 	})
 }
 
-// TestReturnAfterFailover: a user gets the old server again, but after a hang only if it has worked since.
+// TestReturnAfterFailover: a user gets the old server again.
 func TestReturnAfterFailover(t *testing.T) {
 	for _, outcome := range []health.Outcome{health.Failed, health.Late} {
 		inBubble(t, 0, func(t *testing.T, n *network) {
@@ -282,9 +282,6 @@ func TestReturnAfterFailover(t *testing.T) {
 				t.Error("ada may return before her sessions have had the time to end")
 			}
 			elapse(time.Minute)
-			if avoids := d.LikelyServer("pool", "ada") != old; avoids != (outcome == health.Late) {
-				t.Errorf("outcome %d: ada avoids the server during its retry: %t", outcome, avoids)
-			}
 			d.healthOf(old).Served(health.LMTP, "bob", resultOK)
 			if got := d.mustHold(t, "ada").Address(); got != old {
 				t.Errorf("outcome %d: ada gets %s, although %s works again", outcome, got, old)
@@ -342,8 +339,8 @@ func TestFailoverAwaitsDelivery(t *testing.T) {
 		ada := beginSession(d.mustHold(t, "ada"), ending.Writing|ending.Delivering)
 		ada.Connected(health.LMTP)
 		d.failFor(health.Commands, "a")
-		ada.work.Touch(time.Now())
 		sent := time.Now()
+		time.AfterFunc(4*time.Minute, func() { ada.Close() })
 		d.healthOf("a").Waiting(health.LMTP, "ada", true)
 		elapse(2 * health.LateAfter)
 		if mustLeave(ada.Hold) {
@@ -358,7 +355,7 @@ func TestFailoverAwaitsDelivery(t *testing.T) {
 		}
 		defer next.Release()
 		waited := time.Since(sent).Truncate(10 * time.Second)
-		if next.Address() == "a" || waited != 2*time.Minute {
+		if next.Address() == "a" || waited != 4*time.Minute {
 			t.Errorf("the user gets %s after %v", next.Address(), waited)
 		}
 	})

@@ -1,12 +1,16 @@
 package director
 
 import (
+	"maps"
 	"slices"
 	"time"
+
+	"github.com/starling-mail/starling/internal/base/pause"
 )
 
-// If the shared storage pauses, all servers hang. A user who fails over then has processes on two servers
-// when it returns. So a hanging server gets no other server's users.
+// A server whose storage hangs does all its work when that returns. A user who had failed over would then have
+// processes on two servers, and could lose the mail of either. So a hanging server keeps its users and gets no
+// others, and any server keeps the users whose requests it has not answered.
 
 const (
 	// longHang is the time after which a hang is more than a few slow requests.
@@ -16,50 +20,91 @@ const (
 	resumeSpread = 30 * time.Second
 )
 
-// A hang follows the results of health.Server.Hangs.
+// A hang follows the results of health.Server.HangsSince.
 type hang struct {
-	began    time.Time // zero if the last result was false
-	lastLong time.Time // when it was last true after longHang
+	now      bool      // the last result was not zero
+	began    time.Time // the earliest result while the hang lasts
+	lastLong time.Time // when the server last hung after longHang
 }
 
-func (h *hang) update(hangs bool) {
-	switch {
-	case !hangs:
-		h.began = time.Time{}
-	case h.began.IsZero():
-		h.began = time.Now()
-	case time.Since(h.began) >= longHang:
+func (h *hang) update(since time.Time) {
+	if !h.lasts() {
+		h.began = since
+	}
+	h.now = !since.IsZero()
+	if h.now && time.Since(h.began) >= longHang {
 		h.lastLong = time.Now()
 	}
 }
 
 // lasts reports whether the server hangs, or has only just resumed.
-func (h *hang) lasts() bool { return !h.began.IsZero() || time.Since(h.lastLong) < resumeSpread }
+func (h *hang) lasts() bool { return h.now || time.Since(h.lastLong) < resumeSpread }
+
+// duration returns how long the server has been hanging, or 0.
+func (h *hang) duration() time.Duration {
+	if !h.now {
+		return 0
+	}
+	return time.Since(h.began)
+}
 
 // setHangs sets server.hangs. The log explains why users do not fail over. d.mu is held.
 func (d *Director) setHangs(s *server, hangs bool) {
 	if hangs && !s.hangs {
-		d.o.Log.Warn().Str("server", s.id).Msg("a server of a pool hangs for several users: nobody fails over to it")
+		d.o.Log.Warn().Str("server", s.id).Msg("a server of a pool hangs for several users: nobody fails over from it or to it")
 	}
 	s.hangs = hangs
 }
 
-// withoutHanging leaves out the hanging servers, except for the home of u, unless no server remains. The
-// caller must not change the result. d.mu is held.
-func (d *Director) withoutHanging(u *user, list []choice) []choice {
-	if !slices.ContainsFunc(list, func(c choice) bool { return c.hangs }) {
-		return list
+// setUnanswered takes the result of health.Server.Unanswered. d.mu is held.
+func (d *Director) setUnanswered(s *server, accounts []string) {
+	if s.dead() || d.isDown(s) {
+		s.health.ForgetUnanswered()
+		accounts = nil
 	}
-	home := d.homeOf(u)
-	rest := slices.DeleteFunc(slices.Clone(list), func(c choice) bool { return c.hangs && c.server != home && !c.chosen })
-	if len(rest) == 0 {
-		return list
+	keys := make(map[uint64]bool)
+	for _, account := range accounts {
+		keys[d.groupOf(s.pool, account).key] = true
 	}
-	return rest
+	if !maps.Equal(keys, s.unanswered) {
+		pause.Wake(d.statusDue)
+	}
+	s.unanswered = keys
 }
 
-// failoverTargets returns the servers to which a failure of its own server may send u. d.mu is held.
-func (d *Director) failoverTargets(u *user) []choice {
-	list := slices.Clone(withoutZeroWeights(d.allowed(u)))
+// addUnanswered does not wait for setUnanswered, because the user may ask for a server at once. d.mu is held.
+func (d *Director) addUnanswered(s *server, key uint64) {
+	s.unanswered[key] = true
+	pause.Wake(d.statusDue)
+}
+
+// isUnanswered reports whether a server may still do work for u, according to any node. d.mu is held.
+func (d *Director) isUnanswered(u *user, s *server) bool {
+	if s.unanswered[u.key] {
+		return true
+	}
+	for _, r := range d.view.reports {
+		if _, found := slices.BinarySearch(r.Unanswered[s.hash], u.key); found {
+			return true
+		}
+	}
+	return false
+}
+
+// mustStay reports whether u may not fail over from its server s. d.mu is held.
+func (d *Director) mustStay(u *user, s *server) bool { return s.hangs || d.isUnanswered(u, s) }
+
+// withoutHanging leaves out the hanging servers, unless no server remains or an administrator has chosen them.
+// The caller must not change the result.
+func withoutHanging(list []choice) []choice {
+	return withoutUnlessAll(list, func(c choice) bool { return c.hangs && !c.chosen })
+}
+
+// failoverTargets returns the servers to which a failure of its own server s may send u. d.mu is held.
+func (d *Director) failoverTargets(u *user, s *server) []choice {
+	if d.mustStay(u, s) {
+		return nil
+	}
+	list := slices.Clone(d.eligible(u, d.allowed(u)))
 	return slices.DeleteFunc(list, func(c choice) bool { return c.hangs })
 }

@@ -146,37 +146,111 @@ func TestOrdersAndCrashesMoveUsersToHangingServer(t *testing.T) {
 	}
 }
 
-// TestAwaitedDelivery: it begins no second failover, and is given up when the server is out of use.
-func TestAwaitedDelivery(t *testing.T) {
-	for name, end := range map[string]func(*network, *Director){
-		"down":  func(_ *network, d *Director) { d.Decide(d.ctx, State+"pool/a", Down) },
-		"crash": func(n *network, d *Director) { n.separate(d.self, "a") },
-	} {
-		onTwoServers(t, func(t *testing.T, n *network, nodes []*Director) {
-			d := nodes[0]
-			h := d.mustHold(t, "ada")
-			h.Connected(health.LMTP)
-			d.healthOf("a").WaitingForDelivery("ada", true, h.Lost())
-			d.failFor(health.Commands, "a")
-			elapse(ending.MaxStoragePause + leaveWithin)
-			if h.Held() == nil {
-				t.Fatal("ada has not failed over")
-			}
-			h.Release()
-			d.healthOf("b").Served(health.LMTP, "bob", resultOK)
-			elapse(2 * time.Minute)
-			plan := h.Notice().Plan()
-			if again := d.CheckFailover("pool", "ada"); again != nil || !plan.AwaitsReplies() {
-				t.Errorf("%s: a second failover: %v; the reply is awaited: %t", name, again, plan.AwaitsReplies())
-			}
-			end(n, d)
-			if !plan.AwaitsReplies() {
-				t.Errorf("%s: the server gets no time for its last replies", name)
-			}
-			elapse(time.Minute)
-			if plan.AwaitsReplies() {
-				t.Errorf("%s: the reply is still awaited", name)
-			}
-		})
+// TestHangingServerKeepsItsUsers: also those who wait for it, have failed there, or are not connected.
+func TestHangingServerKeepsItsUsers(t *testing.T) {
+	onTwoServers(t, func(t *testing.T, _ *network, nodes []*Director) {
+		d := nodes[0]
+		ada := connect(t, d, "ada")
+		waiting := d.mustHold(t, "dan")
+		nodes[1].hang("a", "bob", "eve")
+		elapse(ending.MaxStoragePause)
+		d.failOnA()
+		if newcomer := d.LikelyServer("pool", "fay"); mustLeave(ada) || mustLeave(waiting) || newcomer != "a" {
+			t.Errorf("ada leaves: %t, a waiting login: %t; a new user gets %s", mustLeave(ada), mustLeave(waiting), newcomer)
+		}
+		if got := nodes[1].Health().Servers["pool/a"]; got.HangsFor < ending.MaxStoragePause || got.Works {
+			t.Errorf("operators see %+v", got)
+		}
+		d.Decide(t.Context(), State+"pool/a", Down)
+		if got := d.mustHold(t, "ada").Address(); got != "b" {
+			t.Errorf("after down, ada gets %s", got)
+		}
+	})
+}
+
+// TestNoFailoverFromUnansweredWork: the second node has given up ada's work, and the server then fails for
+// the first node. Other users leave, unless they are in her domain and must stay with her.
+func TestNoFailoverFromUnansweredWork(t *testing.T) {
+	const ada, bob, eve = "ada@example.org", "bob@example.org", "eve@example.net"
+	mail := func(a *health.Server) { a.SentMail(ada) }
+	command := func(a *health.Server) { a.GaveUp(ada) }
+	success := func(service health.Service) func(*network, []*Director) {
+		return func(_ *network, nodes []*Director) { nodes[2].healthOf("a").Served(service, "cat", resultOK) }
 	}
+	nothing := func(*network, []*Director) {}
+	for name, tt := range map[string]struct {
+		work  func(*health.Server)
+		later func(*network, []*Director)
+		stays bool
+	}{
+		"a mail":                  {mail, nothing, true},
+		"a command":               {command, nothing, true},
+		"an answered mail":        {func(a *health.Server) { a.SentMail(ada)() }, nothing, false},
+		"a mail, then a mail":     {mail, success(health.LMTP), false},
+		"a mail, then a command":  {mail, success(health.Commands), true},
+		"a command, then another": {command, success(health.Commands), false},
+		"a command, then a login": {command, success(health.IMAP), true},
+		"a mail, then down and up": {mail, func(_ *network, nodes []*Director) {
+			nodes[0].Decide(nodes[0].ctx, State+"pool/a", Down)
+			elapse(time.Second)
+			nodes[0].Decide(nodes[0].ctx, State+"pool/a", "")
+		}, false},
+		"a mail, then a restart": {mail, func(n *network, _ []*Director) {
+			n.separate("n2", "a")
+			elapse(2 * isolatedAfter)
+			n.heal()
+			elapse(lease)
+		}, false},
+	} {
+		for _, byDomain := range []bool{false, true} {
+			onTwoServers(t, func(t *testing.T, n *network, nodes []*Director) {
+				for _, d := range nodes {
+					n.configure(d.self, func(s *Settings) { s.Pools[0].ByDomain = byDomain })
+				}
+				h := nodes[1].mustHold(t, ada)
+				tt.work(nodes[1].healthOf("a"))
+				elapse(2 * time.Second)
+				h.Release()
+				elapse(2 * UserExpiry)
+				tt.later(n, nodes)
+				elapse(time.Second)
+				exchangeEvidence(nodes)
+				elapse(time.Second)
+
+				d := nodes[0]
+				holds := map[string]*Hold{ada: connect(t, d, ada), bob: connect(t, d, bob), eve: connect(t, d, eve)}
+				d.condemn("a")
+				for user := range holds {
+					d.healthOf("a").Served(health.LMTP, user, resultFailed)
+				}
+				elapse(time.Second)
+				for user, stays := range map[string]bool{ada: tt.stays, bob: tt.stays && byDomain, eve: false} {
+					next := d.mustHold(t, user).Address()
+					if mustLeave(holds[user]) == stays || (next == "a") != stays {
+						t.Errorf("%s, by domain %t: %s leaves: %t, and gets %s", name, byDomain, user, mustLeave(holds[user]), next)
+					}
+				}
+			})
+		}
+	}
+}
+
+// TestWorkThatHangsDuringFailover: the user stays after all.
+func TestWorkThatHangsDuringFailover(t *testing.T) {
+	onTwoServers(t, func(t *testing.T, _ *network, nodes []*Director) {
+		d := nodes[0]
+		h := d.mustHold(t, "ada")
+		h.Connected(health.IMAP)
+		d.failOnA()
+		if !mustLeave(h) {
+			t.Fatal("ada does not fail over")
+		}
+		d.healthOf("a").GaveUp("ada")
+		h.Release()
+		for _, node := range nodes {
+			if got := holdWithin(t, 2*movePause, node, "ada").Address(); got != "a" {
+				t.Errorf("%s gives ada the server %s", node.self, got)
+			}
+		}
+	})
 }

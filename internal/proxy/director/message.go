@@ -21,23 +21,27 @@ const (
 	askRelease
 	askServer // which server is the user on?
 	// Voters of 0.14.0 and earlier answer the next kinds with none.
-	askConsentUnlessKept // askConsent, unless another server is the user's substitute
-	askKeep              // remember the server as the user's substitute; with server 0, forget it
+	askConsentUnlessKept // askConsent, unless the user has not expired on another server
+	askKeep              // the server has served the user; with server 0, the last one has failed for the user
+	// Voters of 0.15.0 answer the next kinds with none.
+	askConsentUnlessOutdated // askConsent, unless another server has served the user since this one
+	askOutdated              // has another server done so?
 )
 
 // A vote is the answer to a question.
 type vote struct {
-	kind   byte
-	server uint64 // for inUse and kept
+	kind  byte
+	value uint64 // a server for inUse and kept, and a time.Duration for outdated
 }
 
 // The kinds of votes.
 const (
-	yes   byte = iota + 1
-	inUse      // the user is on another server
-	later      // the voter gives no consent now
-	none       // the user is on no server
-	kept       // the user has no connection, but has not expired on a substitute
+	yes      byte = iota + 1
+	inUse         // the user is on another server
+	later         // the voter gives no consent now
+	none          // the user is on no server
+	kept          // the user has no connection, but has not expired on this server
+	outdated      // the user must stay away from the server for this long
 )
 
 const (
@@ -155,7 +159,7 @@ func (r *reply) bytes(to *request) (b []byte) {
 	b = binary.BigEndian.AppendUint64(b, r.session)
 	for _, v := range r.votes {
 		b = append(b, v.kind)
-		b = binary.BigEndian.AppendUint64(b, v.server)
+		b = binary.BigEndian.AppendUint64(b, v.value)
 	}
 	return b
 }
@@ -176,7 +180,7 @@ func parseReply(b []byte, to *request) (reply, error) {
 	}
 	r.session = in.Uint64()
 	for range to.questions {
-		r.votes = append(r.votes, vote{kind: in.Byte(), server: in.Uint64()})
+		r.votes = append(r.votes, vote{kind: in.Byte(), value: in.Uint64()})
 	}
 	if in.End() != nil {
 		return reply{}, errFormat

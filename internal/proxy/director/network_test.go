@@ -28,7 +28,7 @@ type network struct {
 	settings map[string]Settings // of each node, also after its end
 	// tamper, if set, may change a request for votes and returns a function that changes the reply.
 	tamper func(*request) func(*reply)
-	// older is a node that neither sends nor reads report.Staying, and whose voter knows no substitutes, like 0.9.0.
+	// older is a node that neither sends nor reads report.Staying, and whose voter knows no histories, like 0.9.0.
 	older string
 
 	mu        sync.Mutex

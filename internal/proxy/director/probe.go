@@ -73,11 +73,45 @@ func (d *Director) Check(ctx context.Context, h *Hold, service health.Service) {
 		sleep(ctx, 2*probeTimeout, probed)
 		d.mu.Lock()
 	}
+	if s.isUnusable(service) {
+		d.probeOthers(ctx, s, verifiedBy(service))
+	}
 	// A connection that fails names no account. But an IMAP login may also have met a limit of the user.
 	status := s.status(service)
-	cannotConnect := service != health.IMAP || status.Outcome == health.Failed
+	cannotConnect := service != health.IMAP || status.Outcome == health.Failed || status.Outcome == health.Unusable
 	if cannotConnect && conditionOf(status) >= degraded {
 		s.health.Performed(service, health.Operation(service), h.u.name, health.Failed)
 	}
 	d.failOver(s)
+}
+
+// verifiedBy returns the service whose probe shows whether this node trusts a server. The probes of the other
+// services end before STARTTLS.
+func verifiedBy(service health.Service) health.Service {
+	if service == health.LMTP {
+		return health.LMTP
+	}
+	return health.IMAP
+}
+
+// probeOthers probes a service of the other servers in the pool of s. d.mu is held, except while it waits.
+func (d *Director) probeOthers(ctx context.Context, s *server, service health.Service) {
+	s.othersProbed = time.Now()
+	var probes []<-chan struct{}
+	for other := range d.servers {
+		if other.pool == s.pool && other != s && d.works(other) {
+			probes = append(probes, d.startProbe(other, service))
+		}
+	}
+	d.mu.Unlock()
+	defer d.mu.Lock()
+	for _, probed := range probes {
+		sleep(ctx, probeTimeout, probed)
+	}
+}
+
+// hasVerified reports whether another server has just passed the probe that a failure of s has caused.
+func (s *server) hasVerified(other *server, service health.Service) bool {
+	isRecent := time.Since(s.othersProbed) < patientTimeout
+	return isRecent && other.health.HasGreetedSince(verifiedBy(service), s.othersProbed)
 }

@@ -11,7 +11,6 @@ import (
 func (d *Director) moveUsers(ctx context.Context) {
 	for ctx.Err() == nil {
 		changed := d.o.Decisions.Changed()
-		d.expireUsersOfUnusedServers()
 		d.drain(ctx, d.evictMisplaced(), changed)
 	}
 }
@@ -20,6 +19,9 @@ func (d *Director) moveUsers(ctx context.Context) {
 func (d *Director) evictMisplaced() drainQueues {
 	draining := drainQueues{}
 	d.mu.Lock()
+	for s := range d.servers {
+		d.noteVacancy(s) // a short drain may be over before the next assessment
+	}
 	users := slices.Collect(maps.Values(d.users))
 	d.mu.Unlock()
 	for _, u := range users {

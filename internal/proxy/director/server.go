@@ -32,7 +32,7 @@ func conditionOf(status health.Status) condition {
 		return full
 	case !status.Service.Essential():
 		return degraded
-	case status.Service == health.IMAP && status.State == health.Unreachable:
+	case status.Service == health.IMAP && status.State == health.Unreachable && status.Outcome != health.Unusable:
 		return dead
 	}
 	return failing
@@ -54,20 +54,27 @@ type server struct {
 	health  *health.Server
 	stop    context.CancelFunc
 
-	probe       Probe
-	probes      map[health.Service]chan struct{} // those in progress; each is closed at its end
-	passthrough int                              // Holds with a session of another service than IMAP
-	statuses    []health.Status                  // at the last assessment; never changed in place
-	observed    condition                        // according to statuses
-	condition   condition                        // observed, or a worse one that another node reports
-	deadSince   time.Time
-	lastFailing time.Time // see noteCondition; zero after returnAfter
-	lastDead    time.Time
-	isolated    bool // the fault is this node's: after isolatedAfter, another node still reaches the server
+	probe            Probe
+	probes           map[health.Service]chan struct{} // those in progress; each is closed at its end
+	passthrough      int                              // Holds with a session of another service than IMAP
+	statuses         []health.Status                  // at the last assessment; never changed in place
+	observed         condition                        // according to statuses
+	condition        condition                        // observed, or a worse one that another node reports
+	unreachableSince time.Time                        // zero unless server.unreachable
+	lastFailing      time.Time                        // see noteCondition; zero after returnAfter
+	othersProbed     time.Time                        // see probeOthers
+	lastDead         time.Time
+	isolated         bool // the fault is this node's: after isolatedAfter, another node still reaches the server
 
-	replacesInboxes bool // according to any node
-	hang            hang // according to this node
-	hangs           bool // according to any node; only keeps other servers' users away
+	replacesInboxes bool            // according to any node
+	hang            hang            // according to this node
+	hangs           bool            // according to any node
+	unanswered      map[uint64]bool // the keys of the users for whom the server may still do this node's work
+
+	lastServed           time.Time // the end of the last connection that it has served through this node
+	vacancyEndsElsewhere time.Time // the latest one that another node has reported
+	isVacated            bool      // at the last assessment; see Director.vacatedFor
+	lastWait, waitEnds   time.Time // see Director.noteWait
 }
 
 // newServer returns a server, and watches its health until server.stop. d.mu is held.
@@ -75,6 +82,7 @@ func (d *Director) newServer(pool, address string) *server {
 	s := &server{pool: pool, address: address, id: pool + "/" + address}
 	s.hash = hashOf(s.id)
 	s.health = d.o.Health.Pin(pool, address)
+	s.unanswered = map[uint64]bool{}
 	s.probes = map[health.Service]chan struct{}{}
 	ctx, stop := context.WithCancel(d.ctx)
 	s.stop = stop
@@ -83,6 +91,14 @@ func (d *Director) newServer(pool, address string) *server {
 }
 
 func (s *server) dead() bool { return s.condition == dead }
+
+// unreachable reports whether this node gets no new IMAP connections. The server need not be dead.
+func (s *server) unreachable() bool { return s.status(health.IMAP).State == health.Unreachable }
+
+// isUnusable reports whether a service fails with health.Unusable, which may be this node's fault.
+func (s *server) isUnusable(service health.Service) bool {
+	return s.status(service).Outcome == health.Unusable
+}
 
 // hasSessions reports whether this node has established sessions on the server. A Hold for IMAP does
 // not show that: it outlasts the idle connections that are closed while a greeting is late.
@@ -125,9 +141,10 @@ const assessEvery = 500 * time.Millisecond
 // watchServer keeps the condition of a server up to date, and starts the probes that are due.
 func (d *Director) watchServer(ctx context.Context, s *server) {
 	for ctx.Err() == nil {
-		hangs := s.health.Hangs() // not in assess, because it reads all sessions
+		hangsSince := s.health.HangsSince() // not in assess, because it reads all sessions
 		d.mu.Lock()
-		s.hang.update(hangs)
+		d.setUnanswered(s, s.health.Unanswered()) // with the lock, or it could undo addUnanswered
+		s.hang.update(hangsSince)
 		d.assess(s)
 		d.failOver(s)
 		for _, service := range health.Probed() {
@@ -168,11 +185,16 @@ func (d *Director) assess(s *server) {
 	s.condition = max(observed, peers.condition)
 
 	d.noteCondition(s)
-	if s.dead() && before != dead {
-		s.deadSince = time.Now()
+	d.noteVacancy(s)
+	if !s.unreachable() {
+		s.unreachableSince = time.Time{}
+	} else if s.unreachableSince.IsZero() {
+		s.unreachableSince = time.Now()
 	}
-	s.isolated = s.dead() && peers.reachable && time.Since(s.deadSince) > isolatedAfter
-	if s.condition != before {
+	s.isolated = s.unreachable() && peers.reachable && time.Since(s.unreachableSince) > isolatedAfter
+	wasVacated := s.isVacated
+	s.isVacated = d.vacatedFor(s) > 0
+	if s.condition != before || wasVacated && !s.isVacated {
 		pause.Wake(d.moveDue)
 	}
 	if s.condition >= full && before < full {
@@ -184,7 +206,7 @@ func (d *Director) assess(s *server) {
 // one after the other, which is no new failure. d.mu is held.
 func (d *Director) noteCondition(s *server) {
 	switch {
-	case s.dead():
+	case s.unreachable():
 		s.lastDead = time.Now()
 	case s.condition == failing && time.Since(s.lastDead) > patientTimeout:
 		s.lastFailing = time.Now()
@@ -245,7 +267,7 @@ func (d *Director) hasBetterServer(u *user, limit condition) bool {
 	if !u.granted || u.leaving || u.server.condition < limit {
 		return false
 	}
-	return slices.ContainsFunc(d.failoverTargets(u), func(c choice) bool { return c.condition < limit })
+	return slices.ContainsFunc(d.failoverTargets(u, u.server), func(c choice) bool { return c.condition < limit })
 }
 
 // logStatuses logs the services whose state differs from the last assessment. d.mu is held.

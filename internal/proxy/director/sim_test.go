@@ -19,7 +19,7 @@ import (
 	"github.com/starling-mail/starling/internal/frontend/ending"
 )
 
-var moreSeeds = flag.Uint64("seeds", 0, "number of seeds for TestNeverTwoServers")
+var moreSeeds = flag.Uint64("seeds", 0, "number of seeds for the simulations")
 
 // A fault is a mistake that is planted in a simulation, to show that the simulation would find it.
 type fault string
@@ -31,6 +31,7 @@ const (
 	hiddenVoters fault = "nodes do not learn the voters of others"
 	noFence      fault = "nodes write without checking the hold"
 	blindRenewal fault = "nodes renew consents that a restarted voter has forgotten"
+	blindReturn  fault = "voters consent to a server whose cache is outdated"
 )
 
 // TestNeverTwoServers: nodes and networks fail, nodes are suspended, their settings differ, users
@@ -111,6 +112,22 @@ type simulation struct {
 	on    map[int]string // the server of each user's last command
 	moves map[int]int    // how often it has changed
 	twice string         // the first user on two servers
+
+	used         map[userOnServer]time.Time // the last command
+	excusedUntil time.Time                  // until then, users may return early
+	early        string                     // the first user who has returned early without an excuse
+}
+
+type userOnServer struct {
+	user   int
+	server string
+}
+
+// excuse allows early returns for as long as an event can cause them.
+func (s *simulation) excuse() {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	s.excusedUntil = time.Now().Add(2 * UserExpiry)
 }
 
 // command records a command of a session. moves is the result of the session's last command, or -1.
@@ -121,9 +138,14 @@ func (s *simulation) command(user int, server string, moves int) int {
 		if moves >= 0 && s.twice == "" {
 			s.twice = fmt.Sprintf("user %d is on %s, and a session still uses %s", user, s.on[user], server)
 		}
+		away := time.Since(s.used[userOnServer{user, server}])
+		if away < UserExpiry && time.Now().After(s.excusedUntil) && s.early == "" {
+			s.early = fmt.Sprintf("user %d returns from %s to %s after %v", user, s.on[user], server, away)
+		}
 		s.on[user] = server
 		s.moves[user]++
 	}
+	s.used[userOnServer{user, server}] = time.Now()
 	return s.moves[user]
 }
 
@@ -235,6 +257,12 @@ func (s *simulation) plant(q *request) func(*reply) {
 		return func(r *reply) { r.lists = nil }
 	case blindRenewal:
 		return func(r *reply) { r.session = 1 }
+	case blindReturn:
+		for i := range q.questions {
+			if q.questions[i].kind == askConsentUnlessOutdated {
+				q.questions[i].kind = askConsent
+			}
+		}
 	}
 	return nil
 }
@@ -243,6 +271,7 @@ func (s *simulation) plant(q *request) func(*reply) {
 func simulate(t *testing.T, seed uint64, f fault, events func(*simulation)) (twice string) {
 	inBubble(t, seed, func(t *testing.T, n *network) {
 		s := &simulation{network: n, seed: seed, fault: f, commands: 24, clients: map[string]func(){}, on: map[int]string{}, moves: map[int]int{}}
+		s.used = map[userOnServer]time.Time{}
 		n.tamper = s.plant
 		events(s)
 		synctest.Wait() // the last commands arrive
@@ -289,15 +318,25 @@ func (s *simulation) randomEvents() {
 	for _, server := range testServers {
 		s.node("n1").Decide(s.t.Context(), State+"pool/"+server, "")
 	}
-	for i := range len(names) * simUsers {
-		name, user := names[i/simUsers], fmt.Sprintf("user%d@example.org", i%simUsers)
-		ctx, cancel := context.WithTimeout(s.t.Context(), lease)
-		if h, err := s.node(name).Hold(ctx, "pool", user); err == nil {
-			h.Release()
-		} else {
-			s.t.Errorf("%s cannot connect %s: %v", name, user, err)
+	s.expectAllServed()
+}
+
+// expectAllServed is called when all nodes and servers work, and no server owes an answer.
+func (s *simulation) expectAllServed() {
+	ctx, cancel := context.WithTimeout(s.t.Context(), 3*time.Minute)
+	defer cancel()
+	for i := range len(simNodes) * simUsers {
+		name, user := simNodes[i/simUsers], fmt.Sprintf("user%d@example.org", i%simUsers)
+		h, err := s.node(name).Hold(ctx, "pool", user)
+		for err != nil && ctx.Err() == nil {
+			sleep(ctx, time.Second, nil)
+			h, err = s.node(name).Hold(ctx, "pool", user)
 		}
-		cancel()
+		if err != nil {
+			s.t.Errorf("%s cannot connect %s: %v", name, user, err)
+			return
+		}
+		h.Release()
 	}
 }
 

@@ -33,8 +33,12 @@ type report struct {
 	Retried []uint64 `json:"retried,omitempty"`
 	// ReplacingInboxes is the part of Failing that must get no mail.
 	ReplacingInboxes []uint64 `json:"replacing_inboxes,omitempty"`
-	// Hanging are the servers to which nobody may fail over.
+	// Hanging are the servers from and to which nobody may fail over.
 	Hanging []uint64 `json:"hanging,omitempty"`
+	// Unanswered has the sorted users for whom each server may still do this node's work.
+	Unanswered map[uint64][]uint64 `json:"unanswered,omitempty"`
+	// Vacated has the time for which each server still counts as vacated.
+	Vacated map[uint64]time.Duration `json:"vacated,omitempty"`
 	// Evacuated is Failing from a node of 0.9.0 or earlier. Those move all users of such a server, so they
 	// are only told that it is Degraded.
 	Evacuated []uint64 `json:"failing,omitempty"`
@@ -178,10 +182,16 @@ func (d *Director) nextReport() report {
 		Staying:   d.stayingUsers(),
 		Waiting:   slices.Collect(maps.Keys(d.view.waiting)),
 		Failovers: d.waitingFailovers(),
+
+		Unanswered: map[uint64][]uint64{},
+		Vacated:    map[uint64]time.Duration{},
 	}
 	clear(d.view.waiting)
 	for s := range d.servers {
 		r.describe(s)
+		if remaining := time.Until(d.vacancyEnds[s.id]); remaining > 0 {
+			r.Vacated[s.hash] = remaining
+		}
 	}
 	for _, servers := range [][]uint64{r.Reachable, r.Serving, r.Degraded, r.Failing, r.Retried, r.ReplacingInboxes, r.Hanging} {
 		slices.Sort(servers) // so that equal states have equal reports
@@ -205,6 +215,12 @@ func (r *report) describe(s *server) {
 	}
 	if s.hang.lasts() {
 		r.Hanging = append(r.Hanging, s.hash)
+	}
+	if len(s.unanswered) > 0 {
+		r.Unanswered[s.hash] = slices.Sorted(maps.Keys(s.unanswered))
+	}
+	if s.isUnusable(health.IMAP) { // the other nodes may trust the server
+		return
 	}
 	switch s.observed {
 	case degraded:
@@ -244,6 +260,9 @@ func (d *Director) receiveStatus(from string, r report) {
 	defer d.mu.Unlock()
 	d.view.reports[from] = r
 	for s := range d.servers {
+		if remaining := min(r.Vacated[s.hash], UserExpiry); remaining > max(time.Until(s.vacancyEndsElsewhere), 0) {
+			s.vacancyEndsElsewhere = time.Now().Add(remaining)
+		}
 		d.assess(s)
 	}
 	d.updateStayingElsewhere()
@@ -281,6 +300,35 @@ type Health struct {
 	Services map[string][]health.Status
 	// Overdue has the users whose writes hold up a drain or a move beyond Settings.Grace, by server.
 	Overdue map[string][]string
+	// Servers has all servers of pools.
+	Servers map[string]PoolServer
+}
+
+// A PoolServer says why the users of a server have to wait.
+type PoolServer struct {
+	HangsFor time.Duration // according to this node; 0 if it does not hang
+	// HasUnanswered means that users stay because the server may still do work for them.
+	HasUnanswered bool
+	// UsersWaitFor is the time until users for whom the server does not work may return to an earlier one.
+	UsersWaitFor time.Duration
+	// Works means that it is in use, and neither fails nor hangs. TakesUsers means that its weight lets it get
+	// new users.
+	Works, TakesUsers bool
+}
+
+// describeServers returns Health.Servers. d.mu is held.
+func (d *Director) describeServers() map[string]PoolServer {
+	servers := make(map[string]PoolServer)
+	for s := range d.servers {
+		servers[s.id] = PoolServer{
+			HangsFor:      s.hang.duration(),
+			HasUnanswered: len(s.unanswered) > 0,
+			UsersWaitFor:  d.usersWaitFor(s),
+			Works:         d.works(s),
+			TakesUsers:    find(withoutZeroWeights(d.inUse(s.pool)), s.hash) != nil,
+		}
+	}
+	return servers
 }
 
 // Health returns the present state.
@@ -303,6 +351,7 @@ func (d *Director) health(now instant) Health {
 		Differences: d.differences(),
 		Overdue:     d.overdueUsers(),
 		Isolated:    d.isolatedServers(),
+		Servers:     d.describeServers(),
 		Services:    map[string][]health.Status{},
 	}
 	for _, name := range d.configured.names {

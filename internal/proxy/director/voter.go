@@ -30,7 +30,7 @@ type voter struct {
 	left     map[uint64]departure // users whose pause has not ended, by hash
 	leaving  []departure          // includes all values of left, the oldest first
 
-	substitutes lru.Map[uint64, substitute] // by user
+	histories lru.Map[uint64, history] // by user
 }
 
 // A session has the consents for one node. All end together, unless the node renews them.
@@ -110,11 +110,17 @@ func (v *voter) vote(now instant, s *session, q question) vote {
 		v.consents--
 		v.depart(now, departure{q.user, server, now.add(s.terms.Pause)})
 	case askKeep:
-		v.keep(now, q)
+		v.noteVisit(now, q.user, q.server)
 	case askConsentUnlessKept:
-		substitute := v.substituteOf(now, q.user)
-		if server == 0 && substitute != 0 && substitute != q.server {
-			return vote{kept, substitute}
+		last := v.historyOf(now, q.user).keptOn(now, q.server)
+		if server == 0 && last != 0 && last != q.server {
+			return vote{kept, last}
+		}
+		return v.consent(now, s, q, server)
+	case askConsentUnlessOutdated:
+		wait := v.historyOf(now, q.user).outdatedFor(now, q.server)
+		if server == 0 && wait > 0 {
+			return vote{outdated, uint64(wait)}
 		}
 		return v.consent(now, s, q, server)
 	case askConsent:
@@ -123,8 +129,12 @@ func (v *voter) vote(now instant, s *session, q question) vote {
 		if server != 0 {
 			return vote{inUse, server}
 		}
-		if substitute := v.substituteOf(now, q.user); substitute != 0 {
-			return vote{kept, substitute}
+		if last := v.historyOf(now, q.user).keptOn(now, q.server); last != 0 {
+			return vote{kept, last}
+		}
+	case askOutdated:
+		if wait := v.historyOf(now, q.user).outdatedFor(now, q.server); wait > 0 {
+			return vote{outdated, uint64(wait)}
 		}
 	}
 	return vote{kind: none}
@@ -142,9 +152,7 @@ func (v *voter) consent(now instant, s *session, q question, server uint64) vote
 	case now < v.silentUntil, pausing, v.consents >= maxConsents:
 		return vote{kind: later}
 	}
-	if v.substituteOf(now, q.user) != q.server {
-		v.substitutes.Remove(q.user)
-	}
+	v.historyOf(now, q.user).admit(q.server)
 	s.users[q.user] = q.server
 	v.consents++
 	return vote{kind: yes}
@@ -176,6 +184,7 @@ func (v *voter) forget(now instant) {
 			v.consents -= len(s.users)
 			delete(v.sessions, node)
 			for user, server := range s.users {
+				v.noteVisit(now, user, server) // the node cannot say any more whether it has served the user
 				v.depart(now, departure{user, server, s.until.add(s.terms.Pause)})
 			}
 		}

@@ -7,7 +7,7 @@ import (
 	"github.com/starling-mail/starling/internal/proxy/health"
 )
 
-// TestWeightZero: b and c have weight 0, and get new users only if a cannot have any.
+// TestWeightZero: b and c have weight 0, and get new users only if a is out of use.
 func TestWeightZero(t *testing.T) {
 	for name, tt := range map[string]struct {
 		event func(*network, *Director)
@@ -25,7 +25,7 @@ func TestWeightZero(t *testing.T) {
 		"unreachable": {func(n *network, d *Director) {
 			n.separate(d.self, "a")
 			elapse(time.Minute)
-		}, true},
+		}, false},
 	} {
 		inBubble(t, 0, func(t *testing.T, n *network) {
 			d := n.startAll("n1")[0]
@@ -75,4 +75,27 @@ func TestWeightZeroDuringFailover(t *testing.T) {
 		d.Decide(t.Context(), Weight+"pool/b", "0")
 		holdWithin(t, 2*movePause, d, "ada")
 	})
+}
+
+func TestIsLast(t *testing.T) {
+	for name, tt := range map[string]struct {
+		weightOfB, deadServer string
+		isLast                bool
+	}{
+		"all work":                          {"", "", false},
+		"the other weighted one is dead":    {"", "b", true},
+		"all others have weight 0":          {"0", "", false},
+		"one of those of weight 0 is alive": {"0", "b", false},
+	} {
+		inBubble(t, 0, func(t *testing.T, n *network) {
+			d := n.startAll("n1")[0]
+			d.Decide(t.Context(), Weight+"pool/b", tt.weightOfB)
+			d.Decide(t.Context(), Weight+"pool/c", "0")
+			n.separate("n1", tt.deadServer)
+			elapse(time.Minute)
+			if d.IsLast("pool/a") != tt.isLast {
+				t.Errorf("%s: got %t", name, !tt.isLast)
+			}
+		})
+	}
 }

@@ -99,9 +99,6 @@ func (s *Server) FailedFor(account string) bool {
 	m := s.monitor
 	m.mu.Lock()
 	defer m.mu.Unlock()
-	if s.mayStillHang(account) {
-		return true
-	}
 	if m.accounts.Size() == 0 {
 		return false
 	}

@@ -47,7 +47,7 @@ const (
 	Busy
 	// Timeout means that the TCP connection was not established in time.
 	Timeout
-	// Refused means that the connection was refused or is unusable, for example because of TLS.
+	// Refused means that the connection was refused, or that no route or address leads to the server.
 	Refused
 	// Failed means that the server has reported an error of its own.
 	Failed
@@ -58,6 +58,9 @@ const (
 	Declined
 	// Late means that a request has had no answer in time. It is only an OwnFailure, and opens no breaker.
 	Late
+	// Unusable means that this node cannot use new connections, for example because it does not trust the
+	// certificate. That says nothing about established sessions.
+	Unusable
 )
 
 // mayMeanFull reports whether established sessions may still work.
@@ -69,6 +72,8 @@ type Result struct {
 	Err     error
 	// AtRcpt marks a reply to RCPT. A callout with other recipients shows whether the server is broken.
 	AtRcpt bool
+	// FromStorage marks the server's own answer to a request that needs its storage.
+	FromStorage bool
 }
 
 func (r Result) isTimeout() bool {

@@ -46,7 +46,9 @@ type Server struct {
 	requests              map[*request]bool
 	lastTrial             time.Time // see AdmitDelivery
 	stall                 stall
-	hangs                 lru.Map[string, hang] // by account or domain
+	unansweredMails       map[*unansweredMail]bool
+	unansweredCommands    map[string]time.Time // when they were given up, by account
+	lastStorageError      time.Time            // see lastStorageAnswer
 	incidents             map[Incident]refusals
 	newInboxes            lru.Map[string, newInbox] // by account
 	portsExhausted        refusal
@@ -95,6 +97,9 @@ func newServer(m *Monitor, key serverKey) *Server {
 		limited:       refusals{},
 		crowded:       refusals{},
 		masterRefused: refusals{},
+
+		unansweredMails:    map[*unansweredMail]bool{},
+		unansweredCommands: map[string]time.Time{},
 	}
 	for _, name := range services {
 		s.services[name] = new(service)
@@ -229,6 +234,9 @@ func (s *Server) Served(name Service, account string, r Result) {
 	if r.Outcome != Declined {
 		m.recordFailure(key, s, now)
 	}
+	if r.Outcome == Failed && r.FromStorage {
+		s.lastStorageError = now
+	}
 	m.lastFailure = now
 	b.fail(now, account, r, s.scaleOf(name))
 	if b.trips > 0 {
@@ -331,7 +339,7 @@ func (s *Server) connectionStatus(name Service, now time.Time, sessionsWork bool
 	case svc.last.Outcome == Unexplained && sessionsWork:
 		status.State = Failing
 		status.SparesSessions = true
-	case svc.last.Outcome != Refused && machineIsUp && sessionsWork:
+	case svc.last.Outcome != Refused && svc.last.Outcome != Unusable && machineIsUp && sessionsWork:
 		status.State = Full
 	default:
 		status.State = Unreachable
@@ -346,6 +354,9 @@ func (s *Server) breakerStatus(name Service, now time.Time, sessionsWork bool) S
 	b.update(now, weigh)
 	status := Status{Service: name, Advisory: !b.isOpen(now), Accounts: b.accounts(time.Time{}), Err: b.err}
 	status.HalfOpen = status.Advisory && b.trips > 0
+	if b.handshake == Unusable {
+		status.Outcome = Unusable
+	}
 	mayBeFull := sessionsWork && b.mayBeFull(weigh)
 	switch {
 	case !b.hasProblem(weigh):
@@ -380,6 +391,14 @@ func (s *Server) ProbeDue(name Service) bool {
 		return true
 	}
 	return now.Sub(s.lastSignOfLife()) >= QuietAfter
+}
+
+// HasGreetedSince reports whether the last connection to a service has succeeded, and not before a time.
+func (s *Server) HasGreetedSince(name Service, t time.Time) bool {
+	s.monitor.mu.Lock()
+	defer s.monitor.mu.Unlock()
+	svc := s.services[name]
+	return svc.attempts == 0 && !svc.checked.Before(t)
 }
 
 // KeepsWaiting reports whether a service has repeatedly accepted connections without serving them.

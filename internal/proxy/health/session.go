@@ -91,6 +91,9 @@ func (c *Session) Close() {
 		err := fmt.Errorf("a command was given up after %v without an answer", waited.Round(time.Second))
 		s.abandoned.add(c.account(), err, responseLife)
 	}
+	if waited >= LateAfter {
+		s.gaveUp(c.account())
+	}
 }
 
 // IdleFailed reports that IDLE has ended with an error. If the server has long owed an answer, also
