@@ -22,6 +22,10 @@ func (d *Director) runLink(ctx context.Context, l *link) {
 			d.mu.Unlock()
 			return
 		}
+		select {
+		case <-l.wake: // this request has all that is due, so no empty one must follow
+		default:
+		}
 		x := d.request(now, l)
 		timeout := d.rpcTimeout()
 		if l.session != 0 {
