@@ -14,6 +14,9 @@ type AppPassword struct {
 	Protocols []string       `json:"protocols,omitempty"` // the only protocols that accept the password; empty: all
 	From      []netip.Prefix `json:"from,omitempty"`      // the only addresses from which clients may use the password; empty: all
 	Created   time.Time      `json:"created"`
+	// SelfService means that the user has made it, with no other proof than the main password. So it
+	// ends when that password is replaced.
+	SelfService bool `json:"self_service,omitempty"`
 	// Used and Address are the time of the last recorded use and the client's address. Both are
 	// zero before the first use.
 	Used    time.Time  `json:"used,omitzero"`
@@ -31,6 +34,10 @@ func (c UserChange) applyAppPasswords(u *User) {
 	if name := c.RemoveAppPassword; name != nil {
 		named := func(p AppPassword) bool { return p.Name == *name }
 		u.AppPasswords = slices.DeleteFunc(slices.Clone(u.AppPasswords), named)
+	}
+	if c.RemoveSelfService {
+		selfService := func(p AppPassword) bool { return p.SelfService }
+		u.AppPasswords = slices.DeleteFunc(slices.Clone(u.AppPasswords), selfService)
 	}
 	if added := c.AddAppPassword; added != nil {
 		sameHash := func(p AppPassword) bool { return p.Hash == added.Hash }

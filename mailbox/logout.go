@@ -5,7 +5,8 @@ package mailbox
 func (c UserChange) LogsOut() bool {
 	disables := c.Disabled != nil && *c.Disabled
 	demotes := c.Admin != nil && !*c.Admin
-	return c.Password != nil || c.Name != nil || c.RemoveAppPassword != nil || disables || demotes
+	revokes := c.RemoveAppPassword != nil || c.RemoveSelfService
+	return c.Password != nil || c.Name != nil || revokes || disables || demotes
 }
 
 // Events returns the event to publish after the change of a user. It returns none if c only records

@@ -74,6 +74,7 @@ type UserChange struct {
 
 	AddAppPassword    *AppPassword    // no change if there is one with this hash
 	RemoveAppPassword *string         // name of the app passwords to be removed
+	RemoveSelfService bool            // removes the app passwords with SelfService
 	UseAppPassword    *AppPasswordUse // records the last use
 
 	// ConsoleLogins returns the new list. The store calls it in its transaction, perhaps several times. It

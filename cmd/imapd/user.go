@@ -186,8 +186,11 @@ func (a *app) userPasswd() *cobra.Command {
 		Use:   "passwd NAME",
 		Short: "Change a user's password",
 		Long: `Change a user's password, and end all connections that use the old one, on all nodes within a
-second. The URLs by which the user lets others read messages (URLAUTH) become invalid. App passwords
-stay valid ("imapd user app-password"), and so do the rights of others ("imapd acl list").
+second. The URLs by which the user lets others read messages (URLAUTH) become invalid.
+
+A different password or hash also ends the app passwords that the user has made in the console, and
+the command names them. Other app passwords stay valid ("imapd user app-password"), and so do the
+rights of others ("imapd acl list").
 
 The command asks for the new password, unless --random or --password-stdin is given.
 ` + hashHelp + `
@@ -205,13 +208,16 @@ With --none, the user has no password, and can log in only with app passwords.`,
 				return err
 			}
 			if secret.Hash != "" {
-				if err := change(a, admin.SetPasswordHash{User: args[0], Hash: secret.Hash}); err != nil {
+				if err := a.setPassword(args[0], admin.SetPasswordHash{User: args[0], Hash: secret.Hash}); err != nil {
 					return err
 				}
 				a.tellHash(args[0], secret)
 				return a.tellLoggedOut(args[0])
 			}
-			if err := a.changeLogin(args[0], admin.SetPassword{User: args[0], Password: secret.Password}); err != nil {
+			if err := a.setPassword(args[0], admin.SetPassword{User: args[0], Password: secret.Password}); err != nil {
+				return err
+			}
+			if err := a.tellLoggedOut(args[0]); err != nil {
 				return err
 			}
 			return a.tellPassword(args[0], p, secret.Password)

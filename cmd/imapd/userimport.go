@@ -150,13 +150,14 @@ func batches(list []userlist.Entry) iter.Seq[[]auth.ListedUser] {
 }
 
 // checkUsers checks all users against the store and against each other. It returns how often each
-// action would occur.
+// action would occur, and names the app passwords that would end.
 func (a *app) checkUsers(list *userlist.List, existing auth.Existing) (map[auth.Action]int, error) {
 	const most = 20
 	actions, lineOf := map[auth.Action]int{}, map[string]int{}
 	var faults []error // the first ones
 	faulty := 0
 	exist := false
+	var revoking []auth.Listing
 	i := 0
 	for batch := range batches(list.Users) {
 		listings, err := do(a, admin.ImportUsers{Users: batch, Existing: existing, Typed: list.Typed, Dry: true})
@@ -180,9 +181,15 @@ func (a *app) checkUsers(list *userlist.List, existing auth.Existing) (map[auth.
 				exist = exist || l.Exists && existing == auth.FailExisting
 			}
 			actions[l.Action]++
+			if len(l.Revoked) > 0 {
+				revoking = append(revoking, l)
+			}
 		}
 	}
 	if len(faults) == 0 {
+		for _, l := range revoking {
+			a.tellRevoked(l.Names[0], l.Revoked)
+		}
 		return actions, nil
 	}
 	if n := faulty - most; n > 0 {

@@ -162,6 +162,7 @@ type GeneratedPassword struct {
 }
 
 func (o AddAppPassword) do(ctx context.Context, s *Service) (out GeneratedPassword, err error) {
+	o.SelfService = false
 	out.Warning = s.unprovenMailbox(ctx, o.User)
 	if err := s.addBridgedUser(ctx, o.User); err != nil {
 		return out, err

@@ -63,8 +63,8 @@ func hashAppPassword(password string) (hash string, ok bool) {
 	return hex.EncodeToString(sum[:]), true
 }
 
-// AddAppPassword adds an app password with the Name, Protocols and From of p, and returns the
-// generated password. It can never be read again. If p.Hash is set, it is the hash of a password from
+// AddAppPassword adds an app password with the Name, Protocols, From and SelfService of p, and returns
+// the generated password. It can never be read again. If p.Hash is set, it is the hash of a password from
 // AppPasswordFrom: then AddAppPassword generates none, and adding the same password again does
 // nothing.
 func (s *Service) AddAppPassword(ctx context.Context, user string, p mailbox.AppPassword) (password string, err error) {

@@ -45,6 +45,8 @@ type Listing struct {
 	Action Action   `json:"action,omitempty"`
 	Exists bool     `json:"exists,omitempty"`
 	Fault  string   `json:"fault,omitempty"` // the reason why the user cannot be written
+	// Revoked are the names of the app passwords that end, because the user gets another password.
+	Revoked []string `json:"revoked,omitempty"`
 }
 
 // An Action tells what Import does with a ListedUser.
@@ -112,6 +114,7 @@ func (s *Service) hashSecrets(ctx context.Context, writes []mailbox.UserWrite, s
 		}
 		hashing.Go(func() error {
 			if !writes[i].New && s.hasPassword(ctx, writes[i].Name, secret.Password) {
+				writes[i].Change.RemoveSelfService = false
 				return nil
 			}
 			hash, err := s.hash(ctx, secret.plainText())
@@ -192,11 +195,18 @@ func (s *Service) plan(ctx context.Context, in ListedUser, existing Existing) (l
 			return l, w, err
 		}
 		w.Change.Password = &hash
+		in.Secret.Hash = hash
 	}
 	if len(in.Secret.plainText()) > MaxPasswordLen {
 		return l, w, errPasswordLen
 	}
-	return l, w, nil
+	if l.Exists && in.Secret != (Secret{}) {
+		w.Change.RemoveSelfService, err = s.endsSelfService(ctx, now, in.Secret)
+	}
+	if w.Change.RemoveSelfService {
+		l.Revoked = SelfServiceNames(now.AppPasswords)
+	}
+	return l, w, err
 }
 
 func taken(format string, args ...any) error {
@@ -204,13 +214,13 @@ func taken(format string, args ...any) error {
 }
 
 // SetHash replaces the hash of a user's password. The new hash is from another server and has the
-// form of Secret.Hash.
+// form of Secret.Hash. A different hash ends the app passwords with SelfService.
 func (s *Service) SetHash(ctx context.Context, name, hash string) error {
 	hash, err := s.hasher.adopt(hash)
 	if err != nil {
 		return err
 	}
-	return s.update(ctx, name, mailbox.UserChange{Password: &hash})
+	return s.setSecret(ctx, name, Secret{Hash: hash}, hash)
 }
 
 // StoredSecret returns the hash of a user's password in a form that Dovecot can read too.

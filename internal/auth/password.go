@@ -107,7 +107,7 @@ func (a *Authenticator) verifyStored(ctx context.Context, u mailbox.User, passwo
 // one with the current cost, and returns the hash that is now stored. If the replacement fails, the
 // login still succeeds, and the next login tries again.
 func (a *Authenticator) renewHash(ctx context.Context, u mailbox.User, password string) string {
-	hash, err := a.o.Hasher.Hash(ctx, password)
+	hash, err := a.o.Hasher.rehash(ctx, u.Password, password)
 	if err == nil {
 		err = a.o.Renew(ctx, u.Name, u.Password, hash)
 	}

@@ -86,13 +86,14 @@ func (s *Service) aliases(name string, list []string) ([]string, error) {
 	return slices.Compact(out), nil
 }
 
-// SetPassword sets a user's password, given in plain text.
+// SetPassword sets a user's password, given in plain text. A different password ends the app
+// passwords with SelfService.
 func (s *Service) SetPassword(ctx context.Context, name, password string) error {
 	hash, err := s.hash(ctx, password)
 	if err != nil {
 		return err
 	}
-	return s.update(ctx, name, mailbox.UserChange{Password: &hash})
+	return s.setSecret(ctx, name, Secret{Password: password}, hash)
 }
 
 // SetAliases replaces a user's aliases.

@@ -4,6 +4,7 @@ import (
 	"net/http"
 	"net/url"
 	"slices"
+	"strings"
 	"unicode/utf8"
 
 	"github.com/starling-mail/starling/internal/admin"
@@ -62,18 +63,31 @@ func (v *visit) changePassword() error {
 		_, text := v.refusal(err)
 		return wrong("Your current password was not accepted, so it is unchanged. " + text)
 	}
-	err := change(v, admin.SetPassword{User: v.user.Name, Password: password})
-	v.audit("user passwd", v.user.Name, err)
+	revoked, err := v.setPassword(v.user.Name, password)
 	if err != nil {
 		return wrong(v.textOf(err))
 	}
-	text := "Please log in with the new password. Your mail programs will ask for it too. " +
-		"App passwords still work, and mailboxes that you share stay shared."
+	text := "Please log in with the new password. Your mail programs will ask for it too." + revoked +
+		" Mailboxes that you share stay shared."
 	if p := v.o.Admin.Push; p != nil && len(p.Servers()) > 0 {
 		text += " If you have added phones for notices, add them again."
 	}
 	v.render(v.w, http.StatusOK, "message", view{Title: "Your password was changed", Data: text})
 	return nil
+}
+
+// setPassword sets a user's password, and returns a note on the app passwords that have ended, or "".
+func (v *visit) setPassword(user, password string) (note string, err error) {
+	before, err := do(v, admin.ListAppPasswords{User: user})
+	if err == nil {
+		err = change(v, admin.SetPassword{User: user, Password: password})
+	}
+	v.audit("user passwd", user, err)
+	names := auth.SelfServiceNames(before) // the console never sets the old password again
+	if len(names) > 0 {
+		note = " These app passwords have ended: “" + strings.Join(names, "”, “") + "”."
+	}
+	return note, err
 }
 
 // secretPage shows a generated password once.
@@ -96,7 +110,7 @@ func (v *visit) formPassword() (query, password, hash string) {
 }
 
 func (v *visit) addAppPassword() error {
-	p := mailbox.AppPassword{Name: v.r.PostFormValue("name")}
+	p := mailbox.AppPassword{Name: v.r.PostFormValue("name"), SelfService: true}
 	if protocol := v.r.PostFormValue("protocol"); protocol != "" {
 		p.Protocols = []string{protocol}
 	}

@@ -303,8 +303,9 @@ var actions = map[string]action{
 		command:  "user passwd",
 		question: "Give %s a new password?",
 		button:   "Generate a new password",
-		note:     "The old password becomes invalid and all connections that use it end. The new one is shown once.",
-		show:     (*visit).newPassword,
+		note: "The old password becomes invalid and all connections that use it end. " +
+			"So do the app passwords that the user has made in the console. The new password is shown once.",
+		show: (*visit).newPassword,
 	},
 }
 

@@ -105,11 +105,11 @@ func (v *visit) generated() string {
 	return strings.ReplaceAll(password, " ", "")[:16] // otherwise it would look like an app password
 }
 
-func (v *visit) showPassword(user, password string) error {
+func (v *visit) showPassword(user, password, note string) error {
 	return v.show("secret", "The new password of "+user, secretPage{
 		User:     user,
 		Password: password,
-		Text:     "Tell the user this password. It is shown only now. The user can change it on the page “My account”.",
+		Text:     "Tell the user this password. It is shown only now. The user can change it on the page “My account”." + note,
 		Back:     userPath(user),
 	})
 }
@@ -117,12 +117,11 @@ func (v *visit) showPassword(user, password string) error {
 // newPassword gives a user a generated password and shows it.
 func (v *visit) newPassword() error {
 	user, password := v.field("user"), v.generated()
-	err := change(v, admin.SetPassword{User: user, Password: password})
-	v.audit("user passwd", user, err)
+	revoked, err := v.setPassword(user, password)
 	if err != nil {
 		return v.backWithError(v.origin(), v.textOf(err))
 	}
-	return v.showPassword(user, password)
+	return v.showPassword(user, password, revoked)
 }
 
 // newUser returns the user that the form describes, without a password.
@@ -157,7 +156,7 @@ func (v *visit) addUser() error {
 		old, missing := v.findUser(v.r, n.Name)
 		if missing == nil && time.Since(old.Created) < time.Minute {
 			if _, wrong := v.o.Login(v.r.Context(), v.client.address, old.Name, n.Password); wrong == nil {
-				return v.showPassword(old.Name, n.Password)
+				return v.showPassword(old.Name, n.Password, "")
 			}
 		}
 	}
@@ -165,7 +164,7 @@ func (v *visit) addUser() error {
 	if err != nil {
 		return v.backWithError(v.origin(), v.textOf(err))
 	}
-	return v.showPassword(u.Name, n.Password)
+	return v.showPassword(u.Name, n.Password, "")
 }
 
 func aliasSubject(v *visit) (string, error) {

@@ -1,0 +1,54 @@
+package auth
+
+import (
+	"context"
+	"strings"
+
+	"github.com/starling-mail/starling/mailbox"
+)
+
+// Somebody who has stolen a password can make app passwords in the console. So these end when the
+// password is replaced, but not when a script sets the same one again.
+
+// SelfServiceNames returns the names of the app passwords that end with the main password.
+func SelfServiceNames(list []mailbox.AppPassword) (names []string) {
+	for _, p := range list {
+		if p.SelfService {
+			names = append(names, p.Name)
+		}
+	}
+	return names
+}
+
+// endsSelfService reports whether setting a secret must remove the user's self-service app passwords.
+// The hash of the secret is a result of Hasher.adopt. Locking and unlocking keep the password.
+func (s *Service) endsSelfService(ctx context.Context, u mailbox.User, secret Secret) (bool, error) {
+	stored := strings.TrimPrefix(u.Password, mailbox.LockMark)
+	if stored == "" || len(SelfServiceNames(u.AppPasswords)) == 0 {
+		return true, nil // this needs no hash, and covers an app password that is being added
+	}
+	var same bool
+	var err error
+	if secret.Hash != "" {
+		same, err = s.hasher.standsFor(ctx, stored, strings.TrimPrefix(secret.Hash, mailbox.LockMark))
+	} else {
+		same, err = s.hasher.Verify(ctx, stored, secret.plainText())
+	}
+	if mailbox.KindOf(err) == mailbox.Corrupt { // a new password is the remedy
+		return true, nil
+	}
+	return !same, err
+}
+
+// setSecret stores the hash of a secret as the user's password.
+func (s *Service) setSecret(ctx context.Context, name string, secret Secret, hash string) error {
+	u, err := s.find(ctx, name)
+	if err != nil {
+		return err
+	}
+	ends, err := s.endsSelfService(ctx, u, secret)
+	if err != nil {
+		return err
+	}
+	return s.store.UpdateUser(ctx, u.Name, mailbox.UserChange{Password: &hash, RemoveSelfService: ends})
+}
