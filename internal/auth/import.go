@@ -202,11 +202,14 @@ func (s *Service) plan(ctx context.Context, in ListedUser, existing Existing) (l
 	}
 	if l.Exists && in.Secret != (Secret{}) {
 		w.Change.RemoveSelfService, err = s.endsSelfService(ctx, now, in.Secret)
+		if err != nil {
+			return l, w, err
+		}
 	}
 	if w.Change.RemoveSelfService {
 		l.Revoked = SelfServiceNames(now.AppPasswords)
 	}
-	return l, w, err
+	return l, w, nil
 }
 
 func taken(format string, args ...any) error {
