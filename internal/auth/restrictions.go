@@ -13,7 +13,7 @@ import (
 type Restrictions struct {
 	NoLogin     bool
 	From        []netip.Prefix // as in mailbox.User
-	AnyPassword bool           // the user has no password, and each one is right
+	AnyPassword bool           // nopassword: the source leaves the check to its query, or to a backend
 }
 
 // String describes the restrictions, as in "may log in only from 192.0.2.0/24". It is empty without
@@ -34,7 +34,7 @@ func (r Restrictions) String() string {
 		list = append(list, "may log in only from "+strings.Join(from, ", "))
 	}
 	if r.AnyPassword {
-		list = append(list, "may log in with any password")
+		list = append(list, "has nopassword")
 	}
 	return strings.Join(list, ", ")
 }

@@ -58,7 +58,7 @@ func FuzzRestrictions(f *testing.F) {
 func TestDescribedRestrictions(t *testing.T) {
 	for fields, want := range map[string]string{
 		"nologin":                      "may not log in",
-		"nopassword":                   "may log in with any password",
+		"nopassword":                   "has nopassword",
 		"allow_nets=::ffff:192.0.2.1":  "may log in only from 192.0.2.1/32",
 		"allow_nets=::ffff:0:0/96":     "may log in only from 0.0.0.0/0",
 		"allow_nets=::ffff:0:0/95":     "may log in only from ::ffff:0.0.0.0/95",

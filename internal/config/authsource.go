@@ -82,14 +82,13 @@ type AuthSource struct {
 	// The list of users, in a format that `imapd user import` reads. This kind requires it, and
 	// Starling reads it again whenever it changes.
 	File string `toml:"file" kinds:"passwd-file" path:"yes"`
-	// A URL that receives the JSON field `user`, and answers 200 if the user exists or 404 if not.
-	// Without it, users have no account until their first login.
+	// A URL that receives the JSON field `user`, and answers `{"success": true}` if the user exists,
+	// or with status 404 if not. Without it, users have no account until their first login.
 	LookupURL string `toml:"lookup_url" kinds:"http"`
-	// Whether Starling tests the service with made-up credentials, and refuses logins while they are
-	// accepted. Without this test, an `nginx` service that only chooses a server admits local users
-	// with any password, and so does an `http` service that answers 200 with an error page. See
-	// docs/reference/password-probes.md.
-	ProbePasswords bool `toml:"probe_passwords" kinds:"http nginx" default:"true"`
+	// Whether Starling tests an `nginx` service, or an SQL query with `{password}`, with a made-up
+	// password. Without this test, one that ignores the password admits local users with any
+	// password. An `http` source needs no test. See docs/reference/password-probes.md.
+	ProbePasswords bool `toml:"probe_passwords" kinds:"http nginx sql" default:"true"`
 	// Additional HTTP headers for each request. For an `nginx` source, `{port}` in a value stands
 	// for the port to which the client has connected.
 	Headers []WebhookHeader `toml:"headers" kinds:"http nginx"`

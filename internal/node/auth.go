@@ -24,7 +24,7 @@ func (n *storeStage) newSources(c *config.Config) (*source.Set, error) {
 	if len(c.Auth.Sources) == 0 {
 		return nil, nil
 	}
-	list, err := authSources(c, n.config.Load, func(name string) bool { return !n.proxy.Serves(name) }, n.names, n.hasher, n.log)
+	list, err := authSources(c, func(name string) bool { return !n.proxy.Serves(name) }, n.names, n.hasher, n.log)
 	if err != nil {
 		return nil, err
 	}
@@ -43,8 +43,7 @@ func Sources(c *config.Config, names *auth.Normalizer, accounts source.Accounts)
 	if err != nil {
 		return nil, err
 	}
-	current := func() *config.Config { return c }
-	list, err := authSources(c, current, func(name string) bool { return c.Upstream(name) < 0 }, names, hashes, zerolog.Nop())
+	list, err := authSources(c, func(name string) bool { return c.Upstream(name) < 0 }, names, hashes, zerolog.Nop())
 	if err != nil {
 		return nil, err
 	}
@@ -60,7 +59,6 @@ type sourceAccounts struct {
 // authSources returns the configured sources. The error describes all faults.
 func authSources(
 	c *config.Config,
-	current func() *config.Config,
 	isLocal func(name string) bool,
 	names *auth.Normalizer,
 	hasher *auth.Hasher,
@@ -82,9 +80,8 @@ func authSources(
 			Connections: s.Connections,
 			Remember:    s.LookupLife,
 			Size:        c.Auth.CacheSize,
-			// A reload that removes the backend must not open the accounts of its migrated users.
-			IsLookup:       func() bool { return isLookup(c, s) || isLookup(current(), s) },
-			ProbePasswords: s.ProbePasswords,
+			ProbeLocal:  s.ProbePasswords,
+			ProbeLocate: s.ProbePasswords && !forbidsProbes(c, s),
 		}))
 	}
 	return list, errors.Join(faults...)

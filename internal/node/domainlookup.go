@@ -25,6 +25,11 @@ func isLookup(c *config.Config, s *config.AuthSource) bool {
 	return slices.ContainsFunc(c.Upstreams, func(u config.Upstream) bool { return u.Lookup == s.Name })
 }
 
+// forbidsProbes reports whether a source is the lookup of a backend with probe_passwords = false.
+func forbidsProbes(c *config.Config, s *config.AuthSource) bool {
+	return slices.ContainsFunc(c.Upstreams, func(u config.Upstream) bool { return u.Lookup == s.Name && !u.ProbePasswords })
+}
+
 func hasMasterLogin(c *config.Config, s *config.AuthSource) bool {
 	return slices.ContainsFunc(c.Upstreams, func(u config.Upstream) bool {
 		return u.Lookup == s.Name && u.Login == config.LoginMaster

@@ -68,6 +68,8 @@ ada@file-misplaced.test:{PLAIN}secret:::::nologin:
 ada@file-empty.test:
 #ada@file-comment.test:{PLAIN}secret
 ada@file-migrated.test:::::::nopassword
+ada@file-local.test:::::::nopassword
+ada@file-barred.test:*::::::nopassword
 `)
 	file := fmt.Sprintf("kind = 'passwd-file'\nfile = %q", files.path("users"))
 
@@ -76,7 +78,7 @@ ada@file-migrated.test:::::::nopassword
 		{"http-json", web("http", "/json"), inStore, admitsRight},
 		{"http-down", web("http", "/down"), inStore, admitsNone},
 		{"http-page", web("http", "/page"), inStore, admitsNone},
-		{"http-open", web("http", "/page"), inStore, admitsAny},
+		{"http-empty", web("http", "/empty"), inStore, admitsNone},
 
 		{"nginx", web("nginx", "/nginx"), inStore, admitsRight},
 		{"nginx-lookup", web("nginx", "/nginx"), atTrustingBackend, admitsRight},
@@ -95,6 +97,12 @@ ada@file-migrated.test:::::::nopassword
 		{"sql-open", sql(password, "false"), atTrustingBackend, admitsAny},
 		{"sql-misnamed", sql(password+"_noscheme", "true"), atTrustingBackend, admitsNone},
 		{"sql-nopassword", sql("'Y' AS nopassword", "true"), atTrustingBackend, admitsNone},
+		{"sql-local", sql("'Y' AS nopassword", "true"), inStore, admitsNone},
+		{"sql-local-compares", sql("'Y' AS nopassword", "{password} = 'secret'"), inStore, admitsRight},
+		{"sql-local-ignores", sql("'Y' AS nopassword", "{password} <> ''"), inStore, admitsNone},
+		{"sql-ignores", sql("1 AS allowed", "{password} <> ''"), atTrustingBackend, admitsNone},
+		{"sql-passes-on", sql("1 AS allowed, {password} AS pass", "true"), atCheckingBackend, admitsRight},
+		{"sql-denied", sql("'Y' AS nopassword, 0 AS allowed", "true"), atCheckingBackend, admitsNone},
 		{"sql-migrated", sql("'Y' AS nopassword", "true"), migratedToStore, admitsRight},
 
 		{"file", file, inStore, admitsRight},
@@ -103,9 +111,10 @@ ada@file-migrated.test:::::::nopassword
 		{"file-misplaced", file, inStore, admitsNone},
 		{"file-empty", file, atTrustingBackend, admitsNone},
 		{"file-comment", file, atTrustingBackend, admitsNone},
+		{"file-local", file, inStore, admitsNone},
+		{"file-barred", file, atCheckingBackend, admitsNone},
 		{"file-migrated", file, migratedToStore, admitsRight},
 	})
-	awaitProblem(t, s.Server, "passwords_unchecked http-page")
 	awaitProblem(t, s.Server, "passwords_unchecked file-comment/127.0.0.1:")
 
 	t.Run("LDAP", func(t *testing.T) {
@@ -140,6 +149,7 @@ func answerLogin(w http.ResponseWriter, r *http.Request) {
 		if asked.Password != rightPassword {
 			w.WriteHeader(http.StatusUnauthorized)
 		}
+		io.WriteString(w, `{"success": true}`)
 	case "/json":
 		fmt.Fprintf(w, `{"success":%t}`, asked.Password == rightPassword)
 	case "/down":

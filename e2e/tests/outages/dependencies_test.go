@@ -116,9 +116,8 @@ func serveHTTP(t *testing.T, g *gateway, status int, body string) string {
 }
 
 func startHTTP(t *testing.T, g *gateway, _ *pgtest.Server) node.Settings {
-	url := serveHTTP(t, g, http.StatusOK, "")
-	// The service accepts everybody.
-	return withSource(map[string]any{"kind": "http", "url": url, "lookup_url": url, "probe_passwords": false})
+	url := serveHTTP(t, g, http.StatusOK, `{"success": true}`) // for everybody
+	return withSource(map[string]any{"kind": "http", "url": url, "lookup_url": url})
 }
 
 // startOpenSearch imitates an engine without an index, because a real one takes too long to start.

@@ -27,7 +27,7 @@ type Entry struct {
 	locked          bool     // the stored password is marked so that none is right
 	hasPassword     bool     // Find with a password verifies it
 	foundByPassword bool     // the query has compared the password, whatever nopassword says
-	form            string   // of an HTTP source's answer, see formOf
+	vouched         bool     // only the query's row, and no stored password, says that the password is right
 	mayOnlyRoute    bool     // Find accepts a password, but has perhaps not verified it
 	sameName        bool     // Names has only another spelling of the login name
 	portForProtocol bool     // see Location

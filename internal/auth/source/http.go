@@ -26,8 +26,8 @@ type HTTPOptions struct {
 	RenewedRoots func() *x509.CertPool
 }
 
-// An HTTP is a Backend for web services. It sends a question as a JSON object by POST, and
-// understands the status of the answer. For a password, "success": false in the body is a refusal too.
+// An HTTP is a Backend for web services. It sends a question as a JSON object by POST. Only an answer
+// with "success": true counts, because maintenance pages and failing scripts have status 200 too.
 type HTTP struct {
 	o      HTTPOptions
 	client *http.Client
@@ -74,22 +74,24 @@ func (h *HTTP) Find(ctx context.Context, l Login) (e Entry, err error) {
 		if h.o.LookupURL == "" {
 			return e, ErrNoLookup
 		}
-		_, err = h.ask(ctx, h.o.LookupURL, question{User: l.User}, http.StatusNotFound, ErrUnknown)
+		success, err := h.ask(ctx, h.o.LookupURL, question{User: l.User}, http.StatusNotFound, ErrUnknown)
+		if err == nil && !success { // a script may say that of its own failure, and mail would bounce
+			err = errLookupFailed
+		}
 		return e, err
 	}
 	q := question{User: l.User, Password: l.Password}
 	if l.Remote.IsValid() {
 		q.Address = l.Remote.String()
 	}
-	answer, err := h.ask(ctx, h.o.URL, q, http.StatusUnauthorized, ErrRefused)
+	success, err := h.ask(ctx, h.o.URL, q, http.StatusUnauthorized, ErrRefused)
 	if err != nil {
 		return e, err
 	}
-	if deniesSuccess(answer.body) {
+	if !success {
 		return e, ErrRefused
 	}
 	e.From = only(l.Remote)
-	e.form = formOf(answer.contentType, answer.body, l.User)
 	return e, nil
 }
 
@@ -99,18 +101,31 @@ func (h *HTTP) Close() error {
 	return nil
 }
 
-// An httpAnswer is an answer with the status 200.
-type httpAnswer struct {
-	contentType string
-	body        []byte
+var (
+	errNoSuccess    = errors.New(`the answer has status 200, but is not the expected JSON object {"success": true}`)
+	errLookupFailed = errors.New(`the answer to a lookup has "success": false; ` +
+		`expected is {"success": true}, or status 404 for an unknown user`)
+)
+
+// parseSuccess returns the field "success" of a body, whatever type the service claims for it.
+func parseSuccess(body []byte) (bool, error) {
+	const byteOrderMark = "\ufeff"
+	var object map[string]any // a struct would ignore the case of the name
+	err := json.Unmarshal(bytes.TrimPrefix(body, []byte(byteOrderMark)), &object)
+	success, isBool := object["success"].(bool)
+	if err != nil || !isBool {
+		return false, errNoSuccess
+	}
+	return success, nil
 }
 
-// ask sends a question. If the answer has the status no, the error is refusal.
-func (h *HTTP) ask(ctx context.Context, address string, q question, no int, refusal error) (httpAnswer, error) {
+// ask sends a question, and returns the field "success" of the answer. If the answer has the status
+// no, the error is refusal.
+func (h *HTTP) ask(ctx context.Context, address string, q question, no int, refusal error) (success bool, err error) {
 	body, _ := json.Marshal(q) // never fails for texts
 	r, err := http.NewRequestWithContext(ctx, http.MethodPost, address, bytes.NewReader(body))
 	if err != nil {
-		return httpAnswer{}, cause(err)
+		return false, cause(err)
 	}
 	maps.Copy(r.Header, h.o.Headers)
 	r.Header.Set("Content-Type", "application/json")
@@ -118,13 +133,13 @@ func (h *HTTP) ask(ctx context.Context, address string, q question, no int, refu
 	answer, content, err := send(h.client, r)
 	switch {
 	case err != nil:
-		return httpAnswer{}, err
+		return false, err
 	case answer.StatusCode == http.StatusOK:
-		return httpAnswer{contentType: answer.Header.Get("Content-Type"), body: content}, nil
+		return parseSuccess(content)
 	case answer.StatusCode == no:
-		return httpAnswer{}, refusal
+		return false, refusal
 	}
-	return httpAnswer{}, fmt.Errorf("unexpected status %d %s", answer.StatusCode, http.StatusText(answer.StatusCode))
+	return false, fmt.Errorf("unexpected status %d %s", answer.StatusCode, http.StatusText(answer.StatusCode))
 }
 
 // maxBody is the number of bytes that are read of an answer's body.
@@ -137,10 +152,7 @@ func send(client *http.Client, r *http.Request) (*http.Response, []byte, error) 
 		return nil, nil, fmt.Errorf("%s: %w", r.URL.Host, cause(err))
 	}
 	defer answer.Body.Close()
-	body, err := io.ReadAll(io.LimitReader(answer.Body, maxBody))
-	if err != nil && len(body) == 0 {
-		body = []byte("incomplete") // it must not have the form of an empty success
-	}
+	body, _ := io.ReadAll(io.LimitReader(answer.Body, maxBody)) // a part of a JSON object is invalid
 	return answer, body, nil
 }
 

@@ -3,6 +3,7 @@ package source
 import (
 	"encoding/json"
 	"errors"
+	"io"
 	"net/http"
 	"net/http/httptest"
 	"net/netip"
@@ -27,6 +28,7 @@ func TestHTTP(t *testing.T) {
 			if got.Password != `se"cret` {
 				w.WriteHeader(http.StatusUnauthorized)
 			}
+			io.WriteString(w, `{"success": true}`)
 		case "moved":
 			http.Redirect(w, r, "/elsewhere", http.StatusTemporaryRedirect)
 		default:
@@ -38,6 +40,7 @@ func TestHTTP(t *testing.T) {
 		if err := json.NewDecoder(r.Body).Decode(&got); err != nil || got.User != "alice" {
 			w.WriteHeader(http.StatusNotFound)
 		}
+		io.WriteString(w, `{"success": true}`)
 	})
 	mux.HandleFunc("/elsewhere", func(http.ResponseWriter, *http.Request) { t.Error("the password was sent to another URL") })
 	srv := httptest.NewServer(mux)
@@ -73,4 +76,46 @@ func TestHTTP(t *testing.T) {
 	}
 	_, err = NewHTTP(HTTPOptions{URL: srv.URL}).Lookup(t.Context(), "alice")
 	wantAnswer(t, "no lookup URL", "", err, "", ErrNoLookup)
+}
+
+// answersWith200 has the errors of a login and of a lookup for each body.
+var answersWith200 = map[string][2]error{
+	`{"success": true}`:                  {},
+	"\ufeff" + `{"id":1,"success":true}`: {},
+	`{"success": false}`:                 {ErrRefused, errLookupFailed},
+	``:                                   {errNoSuccess, errNoSuccess},
+	`<h1>Back in an hour</h1>`:           {errNoSuccess, errNoSuccess},
+	`{"success": "true"}`:                {errNoSuccess, errNoSuccess},
+	`{"Success": true}`:                  {errNoSuccess, errNoSuccess},
+	`{"data": {"success": true}}`:        {errNoSuccess, errNoSuccess},
+	`{"success": true}Fatal error`:       {errNoSuccess, errNoSuccess},
+	`{"success": true`:                   {errNoSuccess, errNoSuccess},
+	`true`:                               {errNoSuccess, errNoSuccess},
+	`null`:                               {errNoSuccess, errNoSuccess},
+}
+
+func TestHTTPNeedsExplicitSuccess(t *testing.T) {
+	for body, want := range answersWith200 {
+		h := NewHTTP(HTTPOptions{URL: "http://127.0.0.1/", LookupURL: "http://127.0.0.1/"})
+		h.client.Transport = roundTrip(func(*http.Request) (*http.Response, error) {
+			return &http.Response{StatusCode: http.StatusOK, Body: io.NopCloser(strings.NewReader(body))}, nil
+		})
+		_, login := h.Verify(t.Context(), Login{User: "alice", Password: "secret"})
+		_, lookup := h.Lookup(t.Context(), "alice")
+		if got := [2]error{login, lookup}; got != want {
+			t.Errorf("%q: %v, want %v", body, got, want)
+		}
+	}
+}
+
+func FuzzParseSuccess(f *testing.F) {
+	for body := range answersWith200 {
+		f.Add(body)
+	}
+	f.Fuzz(func(t *testing.T, body string) {
+		success, err := parseSuccess([]byte(body))
+		if success && (err != nil || !strings.Contains(body, "true")) {
+			t.Errorf("a success, with error %v", err)
+		}
+	})
 }

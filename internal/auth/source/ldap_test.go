@@ -221,6 +221,22 @@ func TestActiveDirectory(t *testing.T) {
 	}
 }
 
+// TestLDAPVerdicts: after a verdict, no other server gets the password.
+func TestLDAPVerdicts(t *testing.T) {
+	for _, d := range []*LDAP{{}, {o: LDAPOptions{UserDN: "cn={user}"}}} {
+		for data, isVerdict := range map[string]bool{"52e": true, "525": true, "775": true, "532": true, "51f": false} {
+			text := "comment: AcceptSecurityContext error, data " + data + ", v3839"
+			err := d.bindError(nil, ldap.NewError(ldap.LDAPResultInvalidCredentials, errors.New(text)))
+			if isBroken(err) == isVerdict {
+				t.Errorf("%v: want a verdict: %t", err, isVerdict)
+			}
+		}
+	}
+	if isBroken(ErrUnknown) {
+		t.Error("an unknown user is no verdict")
+	}
+}
+
 // TestLDAPFaults: a fault of the server or of the configuration is never a wrong password.
 func TestLDAPFaults(t *testing.T) {
 	s, config := startLDAP(t)
@@ -277,7 +293,7 @@ func reply(message, operation, code byte) []byte {
 	return []byte{0x30, 0x0c, 0x02, 0x01, message, operation, 0x07, 0x0a, 0x01, code, 0x04, 0x00, 0x04, 0x00}
 }
 
-// TestBusyLDAP: if a server answers that it is busy or unavailable, or does not answer at all, the
+// TestBusyLDAP: if a server gives no verdict on the user, or does not answer at all, the
 // next server decides.
 func TestBusyLDAP(t *testing.T) {
 	s, config := startLDAP(t)
@@ -286,6 +302,9 @@ func TestBusyLDAP(t *testing.T) {
 		"busy":                    {reply(1, bind, ldap.LDAPResultBusy)},
 		"unavailable":             {reply(1, bind, ldap.LDAPResultUnavailable)},
 		"busy during the search":  {reply(1, bind, ldap.LDAPResultSuccess), reply(2, search, ldap.LDAPResultBusy)},
+		"empty replica":           {reply(1, bind, ldap.LDAPResultSuccess), reply(2, search, ldap.LDAPResultNoSuchObject)},
+		"referral":                {reply(1, bind, ldap.LDAPResultSuccess), reply(2, search, ldap.LDAPResultReferral)},
+		"without the search user": {reply(1, bind, ldap.LDAPResultInvalidCredentials)},
 		"silent after connecting": nil,
 	} {
 		ln, err := net.Listen("tcp", "127.0.0.1:0")

@@ -1,6 +1,7 @@
 package source
 
 import (
+	"errors"
 	"fmt"
 	"regexp"
 
@@ -77,10 +78,11 @@ func policyError(controls []ldap.Control) error {
 }
 
 // Active Directory refuses all logins with the same result code, and adds the reason as a number in
-// the text. These numbers mean that the user may not log in, even with the right password.
+// the text. These numbers do not mean that the password is wrong.
 var (
 	activeDirectoryReason = regexp.MustCompile(`AcceptSecurityContext error, data ([0-9a-f]+),`)
 	activeDirectoryErrors = map[string]error{
+		"51f": errors.New("no logon server is available"),
 		"530": auth.ErrDisabled, // not at this time of day
 		"531": auth.ErrDisabled, // not from this machine
 		"532": auth.ErrExpired,

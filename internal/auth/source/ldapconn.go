@@ -8,6 +8,7 @@ import (
 	"fmt"
 	"net"
 	"net/url"
+	"slices"
 	"sync/atomic"
 	"time"
 
@@ -43,7 +44,7 @@ func (s *socket) Read(p []byte) (int, error) {
 }
 
 // use calls ask with a connection. The connection is kept for later if it still works. If a kept
-// connection turns out to be broken, or a server is down or busy, use tries again with a new
+// connection turns out to be broken, or a server gives no verdict, use tries again with a new
 // connection to each server, beginning with the one that worked last.
 func (d *LDAP) use(ctx context.Context, ask func(*ldapConn) error) error {
 	n := len(d.o.URLs)
@@ -126,16 +127,10 @@ func (d *LDAP) try(ctx context.Context, c *ldapConn, ask func(*ldapConn) error) 
 	return ask(c)
 }
 
-// isBroken reports whether a connection is useless after this error: the error is not an answer of
-// the server, or the server says that it cannot answer at present.
+// isBroken reports whether an error is no verdict on the user, so that the next server must be asked.
 func isBroken(err error) bool {
-	if e, ok := errors.AsType[*ldap.Error](err); ok {
-		return e.ResultCode >= ldap.ErrorNetwork || // the codes from there on are those of package ldap
-			e.ResultCode == ldap.LDAPResultBusy || e.ResultCode == ldap.LDAPResultUnavailable
-	}
-	answered := errors.Is(err, ErrUnknown) || errors.Is(err, errEntry) ||
-		errors.Is(err, auth.ErrDisabled) || errors.Is(err, auth.ErrExpired)
-	return err != nil && !answered
+	verdicts := []error{ErrUnknown, ErrRefused, errEntry, auth.ErrCredentials, auth.ErrDisabled, auth.ErrExpired}
+	return err != nil && !slices.ContainsFunc(verdicts, func(verdict error) bool { return errors.Is(err, verdict) })
 }
 
 // dial connects to one server.

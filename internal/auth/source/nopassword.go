@@ -8,16 +8,13 @@ import (
 	"github.com/starling-mail/starling/internal/auth"
 )
 
-// In the lookup of a backend, nopassword means that the backend checks the password. A local user
-// has no backend, so a later source must check it.
+// The field nopassword means that a backend checks the password. A local user has no backend,
+// so a later source must check it.
 
 var errLeftToBackend = fmt.Errorf("%w with a password: its entry has nopassword, which leaves the check to a backend", ErrUnknown)
 
 // leavesToBackend reports whether the answer of a source says nothing about a local user's password.
 func (s *Source) leavesToBackend(e Entry, err error) bool {
-	if s.o.IsLookup == nil || !s.o.IsLookup() {
-		return false
-	}
 	if directory, isLDAP := s.o.Backend.(*LDAP); isLDAP { // a successful bind has verified the password
 		return directory.o.NoPassword && errors.Is(err, auth.ErrCredentials)
 	}

@@ -72,7 +72,7 @@ func (f *PasswdFile) Find(ctx context.Context, l Login) (e Entry, err error) {
 	e.Disabled = u.Disabled != nil && *u.Disabled
 	e.locked = u.Barred
 	e.password = digest(u.Secret.Hash, u.Secret.Password)
-	e.hasPassword = !u.Restrictions.AnyPassword && (u.Secret != auth.Secret{} || u.Barred)
+	e.hasPassword = u.Barred || !u.Restrictions.AnyPassword && u.Secret != auth.Secret{}
 	for _, field := range u.Fields {
 		e.setField(l.User, field[0], field[1])
 	}
@@ -86,7 +86,7 @@ func (f *PasswdFile) Find(ctx context.Context, l Login) (e Entry, err error) {
 		e.NoLogin, e.fault = true, u.Fault
 	case u.Restrictions.AnyPassword && u.Secret != (auth.Secret{}):
 		err = fmt.Errorf("%w: the user has a password, although nopassword is set", errEntry)
-	case l.Password != "" && !u.Restrictions.AnyPassword:
+	case l.Password != "" && (u.Barred || !u.Restrictions.AnyPassword):
 		err = f.o.Hashes.matchSecret(ctx, f.o.Hashes.owner(l, e), u.Secret, l.Password)
 	}
 	return e, err
@@ -95,16 +95,22 @@ func (f *PasswdFile) Find(ctx context.Context, l Login) (e Entry, err error) {
 // Close implements Backend.
 func (f *PasswdFile) Close() error { return nil }
 
+// errUnread is for a name that may have been added to a file since the node could last read it.
+var errUnread = errors.New("the last version that could be read does not have this name")
+
 func (f *PasswdFile) find(name string) (auth.ListedUser, error) {
 	f.mu.Lock()
 	defer f.mu.Unlock()
 	err := f.refresh()
+	_, unreadable := errors.AsType[*fs.PathError](err)
 	u := f.users[name]
 	switch {
 	case u != nil:
 		return u.unpack()
 	case f.users == nil, f.partial: // a line that could not be read may be the user's
 		return auth.ListedUser{}, err
+	case unreadable:
+		return auth.ListedUser{}, fmt.Errorf("%w: %w", errUnread, err)
 	}
 	return auth.ListedUser{}, ErrUnknown
 }

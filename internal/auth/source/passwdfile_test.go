@@ -4,16 +4,19 @@ import (
 	"bytes"
 	"errors"
 	"io"
+	"net/netip"
 	"os"
 	"path/filepath"
 	"strings"
 	"testing"
+	"testing/synctest"
 	"time"
 
 	"github.com/rs/zerolog"
 
 	"github.com/starling-mail/starling/internal/admin/userlist"
 	"github.com/starling-mail/starling/internal/auth"
+	"github.com/starling-mail/starling/mailbox"
 )
 
 func readUsers(r io.Reader) (users []auth.ListedUser, err error) {
@@ -159,6 +162,41 @@ func TestPasswdFileUnreadable(t *testing.T) {
 	if _, err := f.Verify(t.Context(), Login{User: "alice@example.org", Password: "secret"}); err != nil {
 		t.Error(err)
 	}
+}
+
+// TestNamesOfUnreadableFile: a name may have been added since the last version. Other users go on working.
+func TestNamesOfUnreadableFile(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		path := filepath.Join(t.TempDir(), "users")
+		if err := os.WriteFile(path, []byte("alice:{PLAIN}secret\n"), 0o600); err != nil {
+			t.Fatal(err)
+		}
+		f := NewPasswdFile(PasswdFileOptions{Path: path, Read: readUsers, Names: testNames(t), Log: zerolog.Nop()})
+		s, _ := setOf(t, f, &fakeBackend{users: map[string]string{"bob@example.org": ""}})
+		const unlisted = "new@example.org"
+		if _, err := s.Recipient(t.Context(), unlisted); mailbox.KindOf(err) != mailbox.NonExistent {
+			t.Errorf("with the file: %v", err)
+		}
+
+		if err := os.Remove(path); err != nil {
+			t.Fatal(err)
+		}
+		time.Sleep(time.Minute)
+		if _, err := s.Recipient(t.Context(), unlisted); mailbox.KindOf(err) != mailbox.Unavailable {
+			t.Errorf("without the file: %v", err)
+		}
+		for _, user := range []string{"alice@example.org", "bob@example.org"} {
+			if _, err := s.Verify(t.Context(), netip.Addr{}, user, "secret"); err != nil {
+				t.Errorf("%s: %v", user, err)
+			}
+		}
+		for _, delivery := range []bool{false, true} {
+			_, err := s.Source("a").Locate(t.Context(), Login{User: unlisted, Delivery: delivery}, true)
+			if err == nil || errors.Is(err, ErrUnknown) == delivery {
+				t.Errorf("lookup for a delivery: %t: %v", delivery, err)
+			}
+		}
+	})
 }
 
 // TestChangedFileIsNotRemembered: neither cached logins nor lookups outlive a change.

@@ -36,6 +36,9 @@ type Location struct {
 func (s *Source) Locate(ctx context.Context, l Login, fresh bool) (Location, error) {
 	start := time.Now()
 	e, err := s.ask(ctx, Login{User: l.User, Remote: l.Remote, Protocol: l.Protocol, Delivery: l.Delivery}, fresh)
+	if errors.Is(err, errUnread) && !l.Delivery {
+		err = ErrUnknown // a file may list only the exceptions, and all other users must still log in
+	}
 	verify := needsVerification(l, e, err)
 	if verify {
 		e, err = s.verified(ctx, l)
@@ -111,7 +114,7 @@ func (s *Source) verified(ctx context.Context, l Login) (Entry, error) {
 	if l.Password == "" {
 		return Entry{}, errNoPassword
 	}
-	e, err := s.ask(ctx, l, true)
+	e, err := s.askAndProbe(ctx, l, s.o.ProbeLocate)
 	if err == nil && e.AnyPassword && e.Place.Password != "" {
 		err = fmt.Errorf("%w: nopassword together with pass would open the mailbox to everybody", errEntry)
 	}

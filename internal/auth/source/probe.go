@@ -5,73 +5,54 @@ import (
 	"crypto/rand"
 	"errors"
 	"fmt"
-	"strings"
+	"hash/maphash"
+	"time"
 
-	"github.com/starling-mail/starling/internal/auth/passwordprobe"
+	"github.com/starling-mail/starling/internal/auth"
 )
 
-// This file finds web services that accept any password.
+// This file finds sources that accept any password.
 
-// assignProbers gives a Prober to the HTTP sources that want one. Sources with the same URL share it,
-// because the service counts their refusals together.
-func assignProbers(sources []*Source) {
-	byURL := make(map[string]*passwordprobe.Prober)
-	for _, s := range sources {
-		service, isHTTP := s.o.Backend.(*HTTP)
-		if !isHTTP || !s.o.ProbePasswords {
-			continue
-		}
-		if byURL[service.o.URL] == nil {
-			byURL[service.o.URL] = new(passwordprobe.Prober)
-		}
-		s.prober = byURL[service.o.URL]
-	}
-}
-
-// askAndProbe is ask, but returns an error if an HTTP source accepts a made-up user too.
-func (s *Source) askAndProbe(ctx context.Context, l Login) (Entry, error) {
+// askAndProbe is ask. If only an SQL query vouches for the password, it makes sure that the query
+// would have refused another one. Otherwise the entry counts as one with nopassword.
+func (s *Source) askAndProbe(ctx context.Context, l Login, probe bool) (Entry, error) {
 	e, err := s.ask(ctx, l, false)
-	if s.prober == nil || l.Password == "" {
+	if err != nil || !e.vouched {
 		return e, err
 	}
-	if err == nil {
-		_, domain, _ := strings.Cut(l.User, "@")
-		login := passwordprobe.Login{Class: s.o.Name + " " + e.form, Subject: domain}
-		err = s.prober.Check(ctx, login, func(ctx context.Context) passwordprobe.Result { return s.probe(ctx, domain) })
+	if e.foundByPassword && probe {
+		e.foundByPassword, err = s.refusesOtherPassword(ctx, l)
 	}
-	s.unchecked.Store(errors.Is(err, passwordprobe.ErrUnchecked))
+	if !e.foundByPassword {
+		e.AnyPassword = true
+		e.hasPassword = false
+		if e.Place.Password == l.Password && e.Place.Master == "" {
+			e.Place.Password = "" // the backend gets the client's password anyway
+		}
+	}
 	return e, err
 }
 
-// probe tries a made-up user, because the service might lock a real one.
-func (s *Source) probe(ctx context.Context, domain string) passwordprobe.Result {
-	// The timeout begins after this wait, so that a crowd of logins cannot make the probe fail.
-	s.slots <- struct{}{}
-	defer func() { <-s.slots }()
-	ctx, cancel := context.WithTimeout(ctx, s.o.Timeout)
-	defer cancel()
-	probe := Login{User: passwordprobe.Name(domain), Password: rand.Text(), Remote: passwordprobe.Client()}
-	_, err := s.o.Backend.Verify(ctx, probe)
-	if err != nil { // any failure shows that the service no longer answers 200 to everybody
-		return passwordprobe.Refused
-	}
-	return passwordprobe.Accepted
-}
+// probeLife is how long the result of refusesOtherPassword counts.
+const probeLife = 24 * time.Hour
 
-// ProbeReports returns the findings of SourceOptions.ProbePasswords, by the name of the source.
-func (s *Set) ProbeReports() map[string]passwordprobe.Report {
-	reports := make(map[string]passwordprobe.Report)
-	for _, src := range s.o.Sources {
-		if src.prober == nil {
-			continue
-		}
-		report := src.prober.Report()
-		if !src.unchecked.Load() { // an error page that has gone is never probed again
-			report.Unchecked = nil
-		}
-		reports[src.o.Name] = report
+// refusesOtherPassword reports whether an SQL source that has accepted a login refuses a made-up
+// password. The result counts only for this user and password, because a query may skip the
+// comparison for some rows.
+func (s *Source) refusesOtherPassword(ctx context.Context, l Login) (bool, error) {
+	key := maphash.Comparable(s.seed, [2]string{l.User, l.Password})
+	if refuses, known := s.probed.Get(key); known {
+		return refuses, nil
 	}
-	return reports
+	l.Password = rand.Text()
+	l.isProbe = true
+	e, err := s.ask(ctx, l, true)
+	if err != nil && !errors.Is(err, ErrRefused) && !errors.Is(err, auth.ErrCredentials) {
+		return false, err
+	}
+	refuses := err != nil || e.Disabled || e.NoLogin
+	s.probed.Put(key, refuses)
+	return refuses, nil
 }
 
 // checkVerifies returns an error if a source that has accepted a login accepts an invented password

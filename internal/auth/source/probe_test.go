@@ -1,9 +1,8 @@
 package source
 
 import (
-	"encoding/json"
+	"database/sql"
 	"errors"
-	"io"
 	"net/http"
 	"net/netip"
 	"os"
@@ -13,6 +12,8 @@ import (
 	"testing/synctest"
 	"time"
 
+	"github.com/starling-mail/starling/e2e/pgtest"
+	"github.com/starling-mail/starling/e2e/testhost"
 	"github.com/starling-mail/starling/internal/auth"
 	"github.com/starling-mail/starling/mailbox"
 )
@@ -24,55 +25,12 @@ func setOf(t *testing.T, backends ...Backend) (*Set, *fakeAccounts) {
 	for i, backend := range backends {
 		s := placeSource(backend)
 		s.o.Name = string(rune('a' + i))
-		s.o.ProbePasswords = true
+		s.o.ProbeLocal = true
 		sources = append(sources, s)
 	}
 	set := NewSet(Options{Sources: sources, Accounts: store, Names: testNames(t)})
 	t.Cleanup(func() { set.Close() })
 	return set, store
-}
-
-// TestHTTPOutage: the error page may look like a success, and a probe may time out.
-func TestHTTPOutage(t *testing.T) {
-	for _, page := range []string{"Back in an hour", ""} {
-		synctest.Test(t, func(t *testing.T) {
-			broken := true
-			var last question
-			service := NewHTTP(HTTPOptions{URL: "http://127.0.0.1/"})
-			service.client.Transport = roundTrip(func(r *http.Request) (*http.Response, error) {
-				json.NewDecoder(r.Body).Decode(&last)
-				switch {
-				case broken:
-					return &http.Response{StatusCode: http.StatusOK, Body: io.NopCloser(strings.NewReader(page))}, nil
-				case last.Password == "secret":
-					return &http.Response{StatusCode: http.StatusOK, Body: http.NoBody}, nil
-				}
-				<-r.Context().Done()
-				return nil, r.Context().Err()
-			})
-			s, store := setOf(t, service)
-			remote := netip.MustParseAddr("203.0.113.7")
-
-			_, err := s.Verify(t.Context(), remote, "ada@example.org", "wrong")
-			if mailbox.KindOf(err) != mailbox.Unavailable || len(store.users) > 0 || s.ProbeReports()["a"].Unchecked == nil {
-				t.Errorf("during the outage: %v, accounts %q, %v", err, store.names(), s.ProbeReports())
-			}
-			isRealClient := !strings.HasPrefix(last.Address, "192.0.2.")
-			if isRealClient || last.User == "ada@example.org" || !strings.HasSuffix(last.User, "@example.org") {
-				t.Errorf("the probe is %+v", last)
-			}
-
-			broken = false
-			time.Sleep(10 * time.Second)
-			_, err = s.Verify(t.Context(), remote, "ada@example.org", "secret")
-			if err != nil || s.ProbeReports()["a"].Unchecked != nil {
-				t.Errorf("after the outage: %v, %v", err, s.ProbeReports())
-			}
-			if stats := s.Stats()[0]; stats.OK != 1 || stats.Errors != 1 {
-				t.Errorf("probes are counted: %+v", stats)
-			}
-		})
-	}
 }
 
 // TestNginxProbes: ada and bob have accounts, and eve is new.
@@ -116,8 +74,8 @@ func TestNginxProbes(t *testing.T) {
 	}
 }
 
-// TestNoPasswordOfLookup: the next source, which has the password "secret", decides for a local user.
-func TestNoPasswordOfLookup(t *testing.T) {
+// TestNoPassword: the next source, which has the password "secret", decides for a local user.
+func TestNoPassword(t *testing.T) {
 	const ada = "ada@example.org"
 	file := filepath.Join(t.TempDir(), "empty.db")
 	if err := os.WriteFile(file, nil, 0o600); err != nil {
@@ -125,23 +83,31 @@ func TestNoPasswordOfLookup(t *testing.T) {
 	}
 	for _, c := range []struct {
 		columns, condition, password string
-		noLookup                     bool
+		noProbe                      bool
 		want                         error
 	}{
 		{columns: "'Y' AS nopassword", password: "secret"},
 		{columns: "'Y' AS nopassword", password: "wrong", want: auth.ErrCredentials},
-		{columns: "'Y' AS nopassword", password: "wrong", noLookup: true},
-		{columns: "'Y ' AS nopassword, NULL AS password", password: "wrong", noLookup: true},
-		{columns: "2 AS nopassword, NULL AS password", password: "wrong", noLookup: true},
-		{columns: "0 AS nopassword, NULL AS password", password: "wrong", noLookup: true, want: auth.ErrCredentials},
-		{columns: "'off' AS nopassword, NULL AS password", password: "wrong", noLookup: true, want: auth.ErrCredentials},
+		{columns: "'Y ' AS nopassword, NULL AS password", password: "wrong", want: auth.ErrCredentials},
+		{columns: "2 AS nopassword, NULL AS password", password: "wrong", want: auth.ErrCredentials},
+		{columns: "0 AS nopassword, NULL AS password", password: "wrong", want: auth.ErrCredentials},
+		{columns: "'off' AS nopassword, NULL AS password", password: "wrong", want: auth.ErrCredentials},
 		{columns: "'Y' AS nopassword, 'former' AS host", password: "secret"},
 		{columns: "'Y' AS nopassword, 1 AS nologin", password: "secret", want: auth.ErrDisabled},
 		{columns: "'Y' AS nopassword, '10.0.0.0/8' AS allow_nets", password: "secret", want: auth.ErrAddress},
 		{columns: "'Y' AS nopassword, '203.0.113.0/24' AS allow_nets", password: "secret"},
 		{columns: "'Y' AS nopassword", condition: " AND {password} = 'own'", password: "own"},
 		{columns: "'Y' AS nopassword FROM (SELECT {password} AS given)", condition: " AND given = 'own'", password: "own"},
-		{columns: "'Y' AS nopassword, given FROM (SELECT {password} AS given)", password: "wrong"},
+		{columns: "'Y' AS nopassword, given FROM (SELECT {password} AS given)", password: "wrong", want: auth.ErrCredentials},
+		{columns: "'Y' AS nopassword, given FROM (SELECT {password} AS given)", password: "wrong", noProbe: true},
+		{columns: "'Y' AS nopassword, CAST({password} AS text) pass", password: "wrong", noProbe: true, want: auth.ErrCredentials},
+		{columns: "1 AS allowed, lower({password}) AS x", password: "wrong", want: auth.ErrCredentials},
+		{columns: "{password} = 'own' AS allowed", password: "own"},
+		{columns: "'Y' AS nopassword, {password} <> 'own' AS nologin", password: "own"},
+		{columns: "{password} = 'own' AS nopassword, NULL AS password", password: "own"},
+		{columns: "{password} = 'own' AS nopassword", password: "own"},
+		{columns: "'Y' AS nopassword, 0 AS allowed", password: "secret", want: auth.ErrCredentials},
+		{columns: "'Y' AS nopassword, 1 AS disabled, 0 AS disabled", password: "secret", want: auth.ErrDisabled},
 		{columns: "'Y' AS nopassword, {password} AS userdb_key", password: "wrong", want: auth.ErrCredentials},
 		{columns: "'Y' AS nopassword, {password} = 'own' AS allowed", password: "wrong", want: auth.ErrCredentials},
 	} {
@@ -151,7 +117,7 @@ func TestNoPasswordOfLookup(t *testing.T) {
 			t.Fatal(err)
 		}
 		s, store := setOf(t, lookup, &fakeBackend{users: map[string]string{ada: ""}})
-		s.Source("a").o.IsLookup = func() bool { return !c.noLookup }
+		s.Source("a").o.ProbeLocal = !c.noProbe
 		store.users[ada] = mailbox.User{Name: ada}
 		u, err := s.Verify(t.Context(), netip.MustParseAddr("203.0.113.7"), ada, c.password)
 		if !errors.Is(err, c.want) {
@@ -165,5 +131,45 @@ func TestNoPasswordOfLookup(t *testing.T) {
 		if (u.From != nil) != limited || revoked != limited {
 			t.Errorf("%+v: valid from %v, revoked at another address: %v", c, u.From, revoked)
 		}
+	}
+}
+
+// TestSQLProbes: the procedure counts failures, and skips the comparison for bob, who has no password.
+func TestSQLProbes(t *testing.T) {
+	testhost.NeedReal(t)
+	pg, err := pgtest.Start()
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer pg.Close()
+	dsn := pg.URL("postgres")
+	db, err := sql.Open("pgx", dsn)
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer db.Close()
+	_, err = db.Exec(`CREATE TABLE people (name text, secret text, failures int);
+		INSERT INTO people VALUES ('ada', 'secret', 0), ('bob', NULL, 0), ('eve', 'secret', 0);
+		CREATE SEQUENCE calls;
+		CREATE FUNCTION login(who text, given text) RETURNS boolean LANGUAGE plpgsql AS $$ BEGIN
+			PERFORM nextval('calls');
+			UPDATE people SET failures = failures + 1 WHERE name = who AND secret <> given;
+			IF FOUND AND who = 'eve' THEN RAISE 'wrong password'; END IF;
+			RETURN NOT FOUND;
+		END $$`)
+	if err != nil {
+		t.Fatal(err)
+	}
+	s, _ := setOf(t, newSQL(t, dsn, "SELECT 'Y' AS nopassword WHERE login({local}, {password})"))
+	for _, user := range []string{"ada", "bob", "eve", "ada", "bob", "eve"} {
+		_, err := s.Verify(t.Context(), netip.Addr{}, user+"@example.org", "secret")
+		if (err == nil) != (user != "bob") {
+			t.Errorf("%s: %v", user, err)
+		}
+	}
+	var failures, calls int
+	err = db.QueryRow(`SELECT sum(failures), (SELECT last_value FROM calls) FROM people`).Scan(&failures, &calls)
+	if err != nil || failures != 0 || calls != 9 {
+		t.Errorf("%d failures in %d calls, want none in 6 logins and 3 probes: %v", failures, calls, err)
 	}
 }

@@ -51,7 +51,6 @@ func NewSet(o Options) *Set {
 	for _, s := range o.Sources {
 		s.log = o.Log.With().Str("source", s.o.Name).Logger()
 	}
-	assignProbers(o.Sources)
 	return &Set{o: o}
 }
 
@@ -233,7 +232,8 @@ func (s *Set) isDisabled(ctx context.Context, name string) bool {
 		return false
 	}
 	_, _, err := s.find(ctx, Login{User: name, Delivery: true}, nil)
-	if mailbox.KindOf(err) == mailbox.Unavailable && !errors.Is(err, errEntry) && ctx.Err() == nil {
+	answersAtOnce := errors.Is(err, errEntry) || errors.Is(err, errUnread)
+	if mailbox.KindOf(err) == mailbox.Unavailable && !answersAtOnce && ctx.Err() == nil {
 		s.backoffUntil.Store(time.Now().Add(deliveryBackoff).UnixNano())
 	}
 	return errors.Is(err, auth.ErrDisabled)
@@ -302,6 +302,7 @@ func (s *Set) find(ctx context.Context, l Login, report func(Answer)) (string, E
 		report = func(Answer) {}
 	}
 	unknown := &mailbox.Error{Kind: mailbox.NonExistent, Op: "find user", Text: "no source knows this user"}
+	var unread error // of a file that may have the user by now
 	refusedBefore := false
 	limitedBefore := false // a skipped entry has allow_nets
 	for _, src := range s.o.Sources {
@@ -311,7 +312,7 @@ func (s *Set) find(ctx context.Context, l Login, report func(Answer)) (string, E
 		}
 		start := time.Now()
 		name := ""
-		e, err := src.askAndProbe(ctx, l)
+		e, err := src.askAndProbe(ctx, l, src.o.ProbeLocal)
 		if l.Password != "" && src.leavesToBackend(e, err) {
 			e.AnyPassword = false
 			limitedBefore = limitedBefore || len(e.From) > 0
@@ -348,6 +349,9 @@ func (s *Set) find(ctx context.Context, l Login, report func(Answer)) (string, E
 		case errors.Is(err, ErrUnknown), errors.Is(err, ErrRefused), errors.Is(err, ErrNoLookup):
 			refusedBefore = refusedBefore || errors.Is(err, ErrRefused)
 			continue
+		case errors.Is(err, errUnread):
+			unread = err
+			continue
 		case refusedBefore && errors.Is(err, admission.ErrLeft): // the wait has revealed that refusal
 			err = admission.ErrLeftAfterMiss
 		}
@@ -357,6 +361,9 @@ func (s *Set) find(ctx context.Context, l Login, report func(Answer)) (string, E
 			}
 		}
 		return "", e, unavailable(err)
+	}
+	if unread != nil {
+		return "", Entry{}, unavailable(unread)
 	}
 	return "", Entry{}, unknown
 }

@@ -240,7 +240,7 @@ func TestRestrictions(t *testing.T) {
 		}
 		off := NewPasswdFile(PasswdFileOptions{Path: file, Read: readUsers, Names: testNames(t), Log: zerolog.Nop()})
 		other := file + "2"
-		if err := os.WriteFile(other, []byte("mute:{PLAIN}secret::::::nologin\nlan:{PLAIN}secret::::::allow_nets=10.0.0.0/8,local\nopen:::::::nopassword allow_nets=192.0.2.0/24\n"), 0o600); err != nil {
+		if err := os.WriteFile(other, []byte("mute:{PLAIN}secret::::::nologin\nlan:{PLAIN}secret::::::allow_nets=10.0.0.0/8,local\nopen:{PLAIN}secret::::::allow_nets=192.0.2.0/24\n"), 0o600); err != nil {
 			t.Fatal(err)
 		}
 		limited := NewPasswdFile(PasswdFileOptions{Path: other, Read: readUsers, Names: testNames(t), Log: zerolog.Nop()})

@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"context"
 	"errors"
+	"hash/maphash"
 	"net/netip"
 	"sync"
 	"sync/atomic"
@@ -12,7 +13,6 @@ import (
 	"github.com/rs/zerolog"
 
 	"github.com/starling-mail/starling/internal/auth"
-	"github.com/starling-mail/starling/internal/auth/passwordprobe"
 	"github.com/starling-mail/starling/internal/base/lru"
 	"github.com/starling-mail/starling/internal/frontend/admission"
 	"github.com/starling-mail/starling/internal/telemetry/loglimit"
@@ -32,6 +32,8 @@ type Login struct {
 	Port     uint16
 	Attempt  int
 	Peer     netip.Addr
+
+	isProbe bool // the password is made up
 }
 
 const protocolLMTP = "lmtp"
@@ -81,7 +83,7 @@ var (
 // errEntry is the beginning of errors that concern only one user of a source.
 var errEntry = errors.New("the source has a faulty entry for this user")
 
-// SourceOptions configure a Source. All fields must be set, except IsLookup and ProbePasswords.
+// SourceOptions configure a Source. All fields must be set, except ProbeLocal and ProbeLocate.
 type SourceOptions struct {
 	Name    string                 // for the log and the metrics
 	Serves  func(name string) bool // whether the source is asked for the user with this normalised name
@@ -93,11 +95,9 @@ type SourceOptions struct {
 	Remember time.Duration
 	Size     int
 
-	// IsLookup reports whether the source is the lookup of a backend. Its entries with nopassword then
-	// admit no local user by a password.
-	IsLookup func() bool
-	// ProbePasswords makes a Set refuse the logins of an HTTP source that accepts a made-up user too.
-	ProbePasswords bool
+	// ProbeLocal and ProbeLocate test an SQL query with a made-up password before they trust it: for
+	// the logins of a Set, and for those of Source.Locate.
+	ProbeLocal, ProbeLocate bool
 }
 
 // A fieldSet is a set of names of fields, for any goroutine. The zero value is empty.
@@ -129,9 +129,9 @@ type Source struct {
 	faults  loglimit.Lines
 	ignored fieldSet // the ignored fields that the log has named
 
-	verifies  atomic.Bool           // see Set.checkVerifies
-	prober    *passwordprobe.Prober // nil unless it is an HTTP source with ProbePasswords
-	unchecked atomic.Bool           // prober has refused the latest login
+	verifies atomic.Bool                // see Set.checkVerifies
+	probed   lru.Expiring[uint64, bool] // results of refusesOtherPassword, by a hash with seed
+	seed     maphash.Seed
 
 	ok, refused, unknown, errors atomic.Uint64
 	spent                        atomic.Int64 // in ns
@@ -153,6 +153,8 @@ func NewSource(o SourceOptions) *Source {
 		slots:   make(chan struct{}, o.Connections),
 		lookups: lru.Expiring[lookupKey, lookup]{Life: o.Remember, Max: o.Size},
 		log:     zerolog.Nop(),
+		probed:  lru.Expiring[uint64, bool]{Life: probeLife, Max: o.Size},
+		seed:    maphash.MakeSeed(),
 	}
 }
 

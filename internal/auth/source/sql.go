@@ -133,7 +133,7 @@ func (s *SQL) Find(ctx context.Context, l Login) (Entry, error) {
 		return Entry{}, ErrNoLookup
 	}
 	r, err := s.row(ctx, l)
-	if errors.Is(err, ErrUnknown) && s.checksPassword() {
+	if errors.Is(err, ErrUnknown) && s.checksPassword() || l.isProbe && isRaised(err) {
 		return r.Entry, ErrRefused
 	}
 	if s.byDomain && r.isPersonal() {
@@ -142,7 +142,11 @@ func (s *SQL) Find(ctx context.Context, l Login) (Entry, error) {
 	hasHash := r.password != nil && *r.password != ""
 	decides := r.password != nil || r.allowed != nil // the query has a column that can refuse a password
 	r.hasPassword = hasHash || decides && !r.AnyPassword
-	r.foundByPassword = s.comparesPassword && (r.allowed == nil || *r.allowed)
+	r.foundByPassword = s.comparesPassword
+	r.vouched = s.checksPassword() && !hasHash
+	if r.AnyPassword && r.isDenied() && !s.checksPassword() {
+		r.NoLogin = true // a lookup never reaches match
+	}
 	r.locked = r.password != nil && s.hashes.isLocked(*r.password)
 	if r.password != nil {
 		r.Entry.password = digest(*r.password, "")
@@ -160,16 +164,19 @@ func (s *SQL) Find(ctx context.Context, l Login) (Entry, error) {
 // match returns nil if the login's password belongs to the row.
 func (s *SQL) match(ctx context.Context, r row, l Login) error {
 	switch {
+	case r.AnyPassword && r.password != nil && *r.password != "":
+		return fmt.Errorf("%w: the row has a password, although nopassword is set", errEntry)
+	case r.AnyPassword && r.isDenied():
+		return auth.ErrCredentials
 	case r.AnyPassword:
-		if r.password != nil && *r.password != "" {
-			return fmt.Errorf("%w: the row has a password, although nopassword is set", errEntry)
-		}
 		return nil
+	case r.password == nil && r.allowed == nil && l.isProbe: // nopassword depends on the password
+		return auth.ErrCredentials
 	case r.password == nil && r.allowed == nil:
 		return errors.New(`the query returns neither the column "password" nor "allowed"`)
 	case r.allowed != nil && !s.checksPassword():
 		return errors.New(`the query returns the column "allowed", but does not use {password}: it would accept any password`)
-	case r.allowed != nil && !*r.allowed:
+	case r.isDenied():
 		return auth.ErrCredentials
 	case r.password != nil:
 		return s.hashes.match(ctx, s.hashes.owner(l, r.Entry), *r.password, l.Password)
@@ -187,6 +194,9 @@ type row struct {
 	allowed  *bool
 	fields   [][2]string // for setField
 }
+
+// isDenied reports whether the row has the column allowed, and that is false.
+func (r row) isDenied() bool { return r.allowed != nil && !*r.allowed }
 
 func (s *SQL) row(ctx context.Context, l Login) (row, error) {
 	r, err := s.run(ctx, l)
@@ -221,14 +231,27 @@ func (s *SQL) run(ctx context.Context, l Login) (row, error) {
 	for i, place := range s.parts {
 		args[i] = part(place, l)
 	}
-	r, err := queryRow(ctx, s.db, s.query, args)
+	var db querier = s.db
+	if l.isProbe && s.file == nil {
+		// A stored procedure may count failures. Some poolers allow no transaction.
+		if tx, err := s.db.BeginTx(ctx, nil); err == nil {
+			defer tx.Rollback()
+			db = tx
+		}
+	}
+	r, err := queryRow(ctx, db, s.query, args)
 	if s.file != nil && s.file.needsWriting(err) {
 		return s.file.queryUnwritten(ctx, s.query, args)
 	}
 	return r, err
 }
 
-func queryRow(ctx context.Context, db *sql.DB, query string, args []any) (r row, err error) {
+// A querier is a database or a transaction.
+type querier interface {
+	QueryContext(ctx context.Context, query string, args ...any) (*sql.Rows, error)
+}
+
+func queryRow(ctx context.Context, db querier, query string, args []any) (r row, err error) {
 	rows, err := db.QueryContext(ctx, query, args...)
 	if err != nil {
 		return r, err
@@ -270,9 +293,9 @@ func (r *row) set(column string, value any) error {
 	case "password":
 		r.password = new(text(value))
 	case "allowed":
-		r.allowed = new(truth(value) == "yes")
+		r.allowed = new(truth(value) == "yes" && !r.isDenied())
 	case "disabled":
-		r.Disabled = truth(value) != "no"
+		r.Disabled = r.Disabled || truth(value) != "no"
 	case "nopassword":
 		r.AnyPassword = grantsNoPassword(value)
 	case "host", "port", "tls", "destuser", "master", "pass":

@@ -1,27 +1,52 @@
 package source
 
 import (
+	"errors"
 	"regexp"
 	"strings"
+
+	"github.com/go-sql-driver/mysql"
+	"github.com/jackc/pgx/v5/pgconn"
 )
 
-// passwordColumn matches a column that only repeats the client's password.
-var passwordColumn = regexp.MustCompile(`(?i:\bSELECT|\bDISTINCT|\bALL|,)\s*\{password\}\s*(?i:AS)\b`)
+var (
+	// stringOrComment matches the text in which parentheses and commas have no meaning.
+	stringOrComment = regexp.MustCompile(`(?s)'[^']*'|--[^\n]*|/\*.*?\*/`)
+	innermost       = regexp.MustCompile(`\([^()]*\)`)
+	// selectList matches the columns of a query without parentheses.
+	selectList = regexp.MustCompile(`(?is)\bSELECT\b(?:\s+(?:DISTINCT|ALL)\b)?(.*?)(?:\b(?:FROM|WHERE|UNION)\b|$)`)
+	// passingColumn matches a column that only passes a value on: the bare password, or one of Dovecot's
+	// fields for that purpose.
+	passingColumn = regexp.MustCompile(`(?i)^\s*\{password\}\s*AS\b|\b(pass|userdb_\w+)\W*$`)
+)
 
-// stringOrComment matches the text in which parentheses have no meaning.
-var stringOrComment = regexp.MustCompile(`(?s)'[^']*'|--[^\n]*|/\*.*?\*/`)
-
-// comparesPassword reports whether a query counts as checking the password: it has a {password} that
-// is not a bare column outside all parentheses. The manual states this rule, so it must stay simple.
-// Running the query with a wrong password is no alternative: a stored procedure may count failures.
+// comparesPassword reports whether a query may check the password: it has a {password} outside the
+// columns that only pass it on. Source.refusesOtherPassword has the last word.
 func comparesPassword(query string) bool {
 	code := stringOrComment.ReplaceAllString(query, " ")
-	bareColumns := 0
-	for _, match := range passwordColumn.FindAllStringIndex(code, -1) {
-		before := code[:match[0]]
-		if strings.Count(before, "(") == strings.Count(before, ")") {
-			bareColumns++
+	for innermost.MatchString(code) {
+		code = innermost.ReplaceAllStringFunc(code, func(group string) string {
+			return " [" + strings.Repeat("{password}", strings.Count(group, "{password}")) + "] "
+		})
+	}
+	passed := 0
+	for _, list := range selectList.FindAllStringSubmatch(code, -1) {
+		for column := range strings.SplitSeq(list[1], ",") {
+			if passingColumn.MatchString(column) {
+				passed += strings.Count(column, "{password}")
+			}
 		}
 	}
-	return strings.Count(query, "{password}") > bareColumns
+	return strings.Count(query, "{password}") > passed
+}
+
+// isRaised reports whether a stored procedure has raised the error, as some do for a wrong password.
+func isRaised(err error) bool {
+	if e, ok := errors.AsType[*pgconn.PgError](err); ok {
+		const plpgsqlClass, authorizationClass = "P0", "28"
+		return strings.HasPrefix(e.Code, plpgsqlClass) || strings.HasPrefix(e.Code, authorizationClass)
+	}
+	const signalException = 1644
+	e, ok := errors.AsType[*mysql.MySQLError](err)
+	return ok && e.Number == signalException
 }
