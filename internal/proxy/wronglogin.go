@@ -53,7 +53,7 @@ func (w WrongLogin) Try(ctx context.Context, u *config.Upstream, dialer *imapcli
 	}
 	defer c.Close()
 	id := &imapclient.ID{Fields: [][2]string{{"name", "Starling"}}}
-	if u.ForwardAddress || c.IsDovecot() {
+	if u.ForwardAddress || c.MayBeDovecot() {
 		id.Fields = [][2]string{{"x-originating-ip", client.String()}}
 	}
 	if c.Caps().Has(imap.CapID) {

@@ -52,7 +52,7 @@ func TestCheckPackagedServers(t *testing.T) {
 		"trusting Dovecot": {withDovecot(dovecot.Config{PerUser: dovecot.PackagedPerUser, Trusts: true}),
 			`Dovecot trusts this node`, ""},
 		"Dovecot with a custom greeting": {withDovecot(dovecot.Config{PerUser: 3, Trusts: true, Extra: "login_greeting = Hello"}),
-			`Dovecot trusts this node`, "forward_address = true"},
+			`Dovecot trusts this node`, ""},
 		"Courier": {withCourier(courier.PackagedMaxPerIP),
 			`limit +20 connections from 127.0.0.1.*more than 10 online`, "MAXPERIP"},
 		"Cyrus": {withCyrus(cyrus.PackagedMaxChild),

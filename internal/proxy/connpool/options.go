@@ -18,8 +18,8 @@ type Options struct {
 	// Prepare, if set, runs on each new connection after the login, for commands such as ID and
 	// ENABLE.
 	Prepare func(ctx context.Context, c *imapclient.Conn) error
-	// Forward sends the client's address with ID (x-originating-ip) before each login. Servers with
-	// Dovecot's greeting get the address even without Forward. Dovecot believes it only from nodes
+	// Forward sends the client's address with ID (x-originating-ip) before each login. Dovecot gets
+	// the address even without Forward. It believes it only from nodes
 	// in login_trusted_networks.
 	Forward bool
 	// ShareAddresses lets the clients of one password share connections even if the server or a

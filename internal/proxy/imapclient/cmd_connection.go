@@ -119,6 +119,7 @@ func (i *ID) write(w *writer) {
 func (i *ID) ended(c *Conn) {
 	hasName := slices.ContainsFunc(i.Fields, func(field [2]string) bool { return field[0] == "name" })
 	c.sentName = c.sentName || hasName && i.Err == nil
+	c.resemblesDovecot = c.resemblesDovecot || slices.Contains(i.Server, [2]string{"name", "Dovecot"})
 }
 
 func (i *ID) data(_ *Conn, kind string, r *reader) bool {

@@ -85,9 +85,12 @@ type Conn struct {
 	bye      *ByeError
 	writeErr error // see readAcknowledgements
 	skipped  uint64
-	sentName bool        // by ID
-	alerts   *Alerts     // nil before the first ALERT or ShareAlerts
-	idling   *parkedIdle // of the StartIdle in progress
+	sentName bool // by ID
+
+	resemblesDovecot bool // see MayBeDovecot
+
+	alerts *Alerts     // nil before the first ALERT or ShareAlerts
+	idling *parkedIdle // of the StartIdle in progress
 
 	closed     atomic.Bool
 	mu         sync.Mutex
@@ -120,6 +123,10 @@ func (c *Conn) Greeting() string { return c.greetingText }
 // IsDovecot reports whether the greeting is Dovecot's. It returns false for a Dovecot server whose
 // administrator has changed the greeting (login_greeting).
 func (c *Conn) IsDovecot() bool { return strings.HasPrefix(c.greetingText, "Dovecot") }
+
+// MayBeDovecot is like IsDovecot, but also judges by the capabilities before the login, and by the
+// answer to ID. So it may be true for other servers.
+func (c *Conn) MayBeDovecot() bool { return c.IsDovecot() || c.resemblesDovecot }
 
 // IsCyrus reports whether the greeting is that of Cyrus. It returns false if the administrator has
 // removed the name from the greeting (serverinfo: off).

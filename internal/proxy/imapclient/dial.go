@@ -228,7 +228,12 @@ func (c *Conn) open(ctx context.Context, client netip.Addr) error {
 			return err
 		}
 	}
-	return c.ensureCaps()
+	if err := c.ensureCaps(); err != nil {
+		return err
+	}
+	// Few other servers offer both before the login.
+	c.resemblesDovecot = c.caps.Has(imap.CapLoginReferrals) && c.caps.Has(imap.CapID) && !c.IsCyrus()
+	return nil
 }
 
 // ensureCaps asks for the capabilities if the server has not sent them.

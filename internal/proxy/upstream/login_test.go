@@ -89,6 +89,37 @@ func TestAddressForDovecot(t *testing.T) {
 	}
 }
 
+// TestAddressForDisguisedDovecot: with its own greeting, Dovecot is known by its capabilities. If these
+// differ too, it is known by its answer to ID, and the login is repeated with the address.
+func TestAddressForDisguisedDovecot(t *testing.T) {
+	for _, c := range []struct {
+		caps, name        string
+		addresses, logins int
+	}{
+		{"ID LOGIN-REFERRALS", "", 1, 1},
+		{"ID", "Dovecot", 1, 2},
+		{"ID", "Zimbra", 0, 1},
+	} {
+		synctest.Test(t, func(t *testing.T) {
+			testwait.LimitBubble(t)
+			st := newLoginServer(t, c.caps, func(command string) string {
+				if strings.HasPrefix(command, "ID ") {
+					return `* ID ("name" "` + c.name + `")` + "\n$ OK done\n"
+				}
+				return ""
+			})
+			st.hello = "Example Mail ready."
+			s := openTestStore(t, options(st.o.Dialer))
+			defer s.Close()
+			_, err := s.Verify(s.Context(), netip.MustParseAddr("192.0.2.7"), "ada", Credentials{User: "ada", Password: "secret"})
+			s.must(err)
+			commands := strings.Join(st.came(), "\n")
+			same(t, commands, strings.Count(commands, `"x-originating-ip" "192.0.2.7"`), c.addresses)
+			same(t, commands, strings.Count(commands, "LOGIN "), c.logins)
+		})
+	}
+}
+
 // TestLoginWithoutAccess checks that a login does not count as successful if the server answers BAD
 // to all later commands. A wrong password must neither join the user's logins nor be stored for
 // further connections.

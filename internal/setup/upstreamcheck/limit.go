@@ -140,8 +140,8 @@ func (k *check) clientAddresses(ctx context.Context, c *imapclient.Conn, limit c
 	case !isDovecot:
 		k.say(label, "the backend sees all clients at %s: exempt this address from bans after wrong passwords", sourceAddress(c))
 		return
-	case !c.IsDovecot() && !k.upstream.ForwardAddress:
-		k.advise("set forward_address = true: the backend is Dovecot with a custom greeting, so it does not get the clients' addresses")
+	case !c.MayBeDovecot() && !k.upstream.ForwardAddress:
+		k.advise("set forward_address = true: the backend is Dovecot with a custom greeting and capabilities, so it may not get the clients' addresses")
 	}
 	if limit.kind != limitPerUser {
 		k.say(label, "not tested: Dovecot's trust in this node can only be checked at its connection limit")
