@@ -11,6 +11,8 @@ import (
 	"os"
 	"path/filepath"
 
+	"github.com/rs/zerolog"
+
 	"github.com/starling-mail/starling/internal/base/atomicfile"
 	"github.com/starling-mail/starling/internal/config"
 	"github.com/starling-mail/starling/internal/mailstore/blob"
@@ -23,13 +25,13 @@ import (
 // shares, or a directory of this node. If subdir is not empty, the blobs are below it.
 // Blob names never begin with the name of a subdirectory. The caller has the
 // lock of the data directory.
-func openBlobs(ctx context.Context, c *config.Config, subdir string) (blob.Store, error) {
+func openBlobs(ctx context.Context, c *config.Config, subdir string, log zerolog.Logger) (blob.Store, error) {
 	if c.Store.S3.Endpoint != "" {
 		o := c.Store.S3
 		if subdir != "" {
 			o.Prefix += subdir + "/"
 		}
-		return openS3(ctx, &o)
+		return openS3(ctx, &o, log)
 	}
 	dir := cmp.Or(c.Store.Postgres.Blobs, filepath.Join(c.Server.DataDir, "blobs"))
 	dir = filepath.Join(dir, subdir)
@@ -103,13 +105,14 @@ func blobWriter(dataDir string) (string, error) {
 	return hex.EncodeToString(sum[:8]), nil
 }
 
-func openS3(ctx context.Context, c *config.S3) (blob.Store, error) {
+func openS3(ctx context.Context, c *config.S3, log zerolog.Logger) (blob.Store, error) {
 	roots, err := cafile.Load(c.CAFile)
 	if err != nil {
 		return nil, fmt.Errorf("store.s3.ca_file: %w", err)
 	}
 	o := s3Options(c)
 	o.RootCAs, o.RootsFile = roots, c.CAFile
+	o.Log = log
 	store, err := s3.Open(ctx, o)
 	if err != nil {
 		return nil, err

@@ -97,7 +97,7 @@ func TestObjectStoreReplacesDirectory(t *testing.T) {
 	c := s.configure(`store.kind = "postgres"
 		store.postgres.dsn = "postgres://127.0.0.1:1/mail"
 		store.s3 = { bucket = "mail", region = "here", access_key = "a", secret_key = "b", tls = false, endpoint = "` + refusing.Listener.Addr().String() + `" }`)
-	_, _ = openBlobs(t.Context(), c, "") // the refusal does not matter
+	_, _ = openBlobs(t.Context(), c, "", zerolog.Nop()) // the refusal does not matter
 	if _, err := os.Stat(s.path("blobs")); err == nil {
 		t.Error("the directory is used")
 	}

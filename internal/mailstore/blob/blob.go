@@ -7,6 +7,7 @@ import (
 	"context"
 	"crypto/rand"
 	"encoding/hex"
+	"errors"
 	"fmt"
 	"io"
 	"iter"
@@ -55,6 +56,16 @@ type Store interface {
 	// List lists all blobs, in any order, and stops after an error. It may miss blobs that are
 	// stored or deleted meanwhile.
 	List(ctx context.Context) iter.Seq2[Info, error]
+}
+
+// ErrRefused is wrapped by an error of kind Unavailable if the store answers, but will not send a blob,
+// for example because it is archived.
+var ErrRefused = errors.New("the object store refuses to send it")
+
+// A Prober is a Store that may list blobs which it refuses to send.
+type Prober interface {
+	// Probe returns the error of Open, but transfers next to nothing.
+	Probe(ctx context.Context, id ID) error
 }
 
 // Copy stores the blob id of the Store from under the ID newID in the Store to, and returns its

@@ -2,12 +2,9 @@ package postgres
 
 import (
 	"context"
-	"errors"
-	"os"
 
 	"github.com/emersion/go-imap/v2"
 
-	"github.com/starling-mail/starling/internal/base/optional"
 	"github.com/starling-mail/starling/internal/mailstore"
 	"github.com/starling-mail/starling/internal/mailstore/incoming"
 	"github.com/starling-mail/starling/internal/mailstore/records"
@@ -57,16 +54,5 @@ func (s *Store) body(ctx context.Context, sql string, id mailbox.ID, uid imap.UI
 		}
 		return nil, &mailbox.Error{Kind: mailbox.Expunged, Op: op, Err: err}
 	}
-	if errors.Is(err, os.ErrPermission) && s.checkBlobsInPlace(ctx) == nil {
-		return nil, deniedBlobError{err}
-	}
 	return opened, err
 }
-
-// A deniedBlobError means that access to one blob is refused, as it is to an archived object.
-type deniedBlobError struct{ error }
-
-var _ optional.SingleBlobError = deniedBlobError{}
-
-func (e deniedBlobError) Unwrap() error { return e.error }
-func (deniedBlobError) SingleBlob()     {}

@@ -3,9 +3,13 @@ package postgres
 import (
 	"cmp"
 	"encoding/binary"
+	"errors"
 	"fmt"
 	"slices"
+	"sync"
 	"time"
+
+	"golang.org/x/sync/errgroup"
 
 	"github.com/starling-mail/starling/internal/format/message"
 	"github.com/starling-mail/starling/internal/mailstore/blob"
@@ -37,6 +41,8 @@ func (d *bodyRow) String() string {
 type damage struct {
 	fault string
 	blob  blob.ID
+	// refused means that the blob is probably intact, but cannot be read until an administrator acts.
+	refused bool
 }
 
 // contents checks each body, and then reports each message with a damaged one. No index leads from a
@@ -49,6 +55,11 @@ func (c *checker) contents() error {
 	damaged := make(map[bodyKey]damage)
 	if err := c.bodies(func(d *bodyRow) error {
 		fault, err := c.fault(d, listed)
+		if errors.Is(err, blob.ErrRefused) {
+			fault = fmt.Sprintf("its blob %s cannot be read: %v", d.Blob, err)
+			damaged[d.bodyKey] = damage{fault: fault, blob: d.Blob, refused: true}
+			return nil
+		}
 		if fault != "" {
 			damaged[d.bodyKey] = damage{fault: fault, blob: d.Blob}
 		}
@@ -85,6 +96,8 @@ func (c *checker) messages(damaged map[bodyKey]damage) error {
 		case r.dead:
 		case r.missing:
 			c.lost("%s, UID %d: its body is missing", c.place(r.acct, r.box), r.uid)
+		case d.refused && d.blob == r.Blob:
+			c.found("%s, UID %d: %s", c.place(r.acct, r.box), r.uid, d.fault)
 		case isDamaged && d.blob == r.Blob: // otherwise a change of the format has replaced the blob
 			c.lost("%s, UID %d: %s", c.place(r.acct, r.box), r.uid, d.fault)
 		case err == nil && m.Size != r.size:
@@ -164,8 +177,8 @@ func (c *checker) fault(d *bodyRow, listed []uint64) (string, error) {
 // blobs are unlikely to get the same number.
 func blobKey(id blob.ID, size int64) uint64 { return binary.BigEndian.Uint64(id[:]) + uint64(size) }
 
-// listBlobs returns the results of blobKey for all blobs in the blob store, sorted. It reports old
-// blobs that no message needs.
+// listBlobs returns the results of blobKey for all readable blobs in the blob store, sorted. It reports
+// old blobs that no message needs.
 func (c *checker) listBlobs() (listed []uint64, err error) {
 	// A blob without a message is no fault until maintenance should have found it.
 	before := time.Now().Add(-c.s.o.OrphanAge - orphansEvery)
@@ -174,12 +187,18 @@ func (c *checker) listBlobs() (listed []uint64, err error) {
 			return nil, err
 		}
 	}
+	refused, err := c.refusedBlobs()
+	if err != nil {
+		return nil, err
+	}
 	var page []blob.Info
 	for info, err := range c.s.blobs.List(c.ctx) {
 		if err != nil {
 			return nil, err
 		}
-		listed = append(listed, blobKey(info.ID, info.Size))
+		if !refused[info.ID] {
+			listed = append(listed, blobKey(info.ID, info.Size))
+		}
 		isMarker := info.ID == blob.ID(c.s.system) || info.ID == c.s.ownerID()
 		if isMarker || c.s.receiver.Pending(info.ID) || !info.Modified.Before(before) {
 			continue
@@ -194,6 +213,40 @@ func (c *checker) listBlobs() (listed []uint64, err error) {
 	}
 	slices.Sort(listed)
 	return listed, c.orphans(page)
+}
+
+// probesAtOnce is the number of blobs that are probed at the same time.
+const probesAtOnce = 32
+
+// refusedBlobs returns the blobs that the blob store lists, but refuses to send. A deep check needs
+// none, because it reads all blobs anyway.
+func (c *checker) refusedBlobs() (map[blob.ID]bool, error) {
+	prober, mayRefuse := c.s.o.Blobs.(blob.Prober)
+	if !mayRefuse || c.deep {
+		return nil, nil
+	}
+	var mu sync.Mutex // guards refused
+	refused := make(map[blob.ID]bool)
+	probes, ctx := errgroup.WithContext(c.ctx)
+	probes.SetLimit(probesAtOnce)
+	for info, err := range c.s.blobs.List(ctx) {
+		if err != nil || ctx.Err() != nil {
+			return nil, cmp.Or(probes.Wait(), err, ctx.Err())
+		}
+		probes.Go(func() error {
+			err := prober.Probe(ctx, info.ID)
+			switch {
+			case errors.Is(err, blob.ErrRefused):
+				mu.Lock()
+				defer mu.Unlock()
+				refused[info.ID] = true
+			case mailbox.KindOf(err) != mailbox.NonExistent: // otherwise it was deleted meanwhile
+				return err
+			}
+			return nil
+		})
+	}
+	return refused, probes.Wait()
 }
 
 // quarantine puts all orphans in quarantine, also if maintenance has found too many to do so.

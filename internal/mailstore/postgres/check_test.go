@@ -493,7 +493,7 @@ func TestCheckReplacedBlob(t *testing.T) {
 	var found []mailstore.Finding
 	c := &checker{s: s, ctx: t.Context(), report: func(f mailstore.Finding) { found = append(found, f) }}
 	key := bodyKey{number(t, s, `SELECT account FROM bodies`), number(t, s, `SELECT body FROM bodies`)}
-	if err := c.messages(map[bodyKey]damage{key: {"its blob is missing", blob.ID{1}}}); err != nil || len(found) > 0 {
+	if err := c.messages(map[bodyKey]damage{key: {fault: "its blob is missing", blob: blob.ID{1}}}); err != nil || len(found) > 0 {
 		t.Error(found, err)
 	}
 }

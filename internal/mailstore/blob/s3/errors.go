@@ -5,51 +5,45 @@ import (
 	"errors"
 	"fmt"
 	"net/http"
-	"os"
 
 	"github.com/minio/minio-go/v7"
 
+	"github.com/starling-mail/starling/internal/mailstore/blob"
 	"github.com/starling-mail/starling/mailbox"
 )
 
 var errGateway = errors.New("the answer is not that of an object store")
 
-// failure wraps an error of the object store in a *mailbox.Error of the matching Kind.
+// failure wraps an error of the object store in a *mailbox.Error of kind Unavailable. The mail is
+// intact, but some clients take NO for an empty message, and delete it.
 func failure(op string, err error) error {
 	if err == nil {
 		return nil
 	}
-	kind, text := mailbox.Other, ""
+	text := ""
 	resp := response(err)
 	if resp.StatusCode == http.StatusNotFound && !fromObjectStore(resp) {
 		err = fmt.Errorf("%w (status 404): %w", errGateway, err)
 	}
-	switch {
-	case resp.StatusCode == http.StatusInsufficientStorage:
-		kind, text = mailbox.Unavailable, "the disk is full"
-	case resp.StatusCode >= 500, resp.StatusCode == http.StatusTooManyRequests, resp.StatusCode == http.StatusRequestTimeout,
-		// The next four errors count as temporary: mail waits until an administrator has corrected
-		// the credentials, the permissions or the bucket.
-		resp.StatusCode == http.StatusUnauthorized, resp.StatusCode == http.StatusForbidden, resp.StatusCode == http.StatusNotFound,
-		concernsCredentials(resp),
-		!fromObjectStore(resp): // the network has failed, or a gateway has answered
-		kind = mailbox.Unavailable
+	if resp.StatusCode == http.StatusInsufficientStorage {
+		text = "the disk is full"
 	}
-	return &mailbox.Error{Kind: kind, Op: op, Text: text, Err: fmt.Errorf("blob/s3: %w", err)}
+	return &mailbox.Error{Kind: mailbox.Unavailable, Op: op, Text: text, Err: fmt.Errorf("blob/s3: %w", err)}
 }
 
-// concernsCredentials reports whether a status 400 blames the credentials, and not the request.
-func concernsCredentials(resp minio.ErrorResponse) bool {
-	return refusesToken(resp) || refusesAuthorization(resp)
-}
-
-// refusesToken reports whether a status 400 blames the session token of a role. The next token may work.
-func refusesToken(resp minio.ErrorResponse) bool {
-	switch resp.Code {
-	case "ExpiredToken", "ExpiredTokenException", "InvalidToken", "InvalidTokenId", "TokenRefreshRequired":
-		return resp.StatusCode == http.StatusBadRequest
+// refusesToken reports whether an error code blames the credentials of a role. The next ones may work.
+func refusesToken(code string) bool {
+	switch code {
+	case "ExpiredToken", "ExpiredTokenException", "InvalidToken", "InvalidTokenId", "TokenRefreshRequired", "InvalidAccessKeyId":
+		return true
 	}
 	return false
+}
+
+// refusesObject reports whether the object store works, but will not send this object.
+func refusesObject(resp minio.ErrorResponse) bool {
+	refused := resp.StatusCode == http.StatusBadRequest || resp.StatusCode == http.StatusForbidden
+	return refused && fromObjectStore(resp) && !refusesToken(resp.Code) && resp.Code != "RequestTimeout"
 }
 
 // refusesAuthorization reports whether a status 400 blames the key or the signature, like a 403. Object
@@ -88,8 +82,8 @@ func readFailure(op string, err error) error {
 	if answered(err, minio.NoSuchKey) {
 		return &mailbox.Error{Kind: mailbox.NonExistent, Op: op, Err: fmt.Errorf("blob/s3: %w", err)}
 	}
-	if resp := response(err); resp.StatusCode == http.StatusForbidden && fromObjectStore(resp) {
-		err = fmt.Errorf("%w: %w", os.ErrPermission, err)
+	if resp := response(err); refusesObject(resp) {
+		err = fmt.Errorf("%w (%s): %w", blob.ErrRefused, resp.Code, err)
 	}
 	return failure(op, err)
 }

@@ -14,22 +14,23 @@ import (
 	"github.com/starling-mail/starling/mailbox"
 )
 
-// TestBadRequest: a status 400 is an outage only if it concerns the credentials.
+// TestBadRequest: a status 400 is an outage, whatever its cause.
 func TestBadRequest(t *testing.T) {
 	for _, c := range []struct {
 		code    string
-		kind    mailbox.Kind
 		refused bool // a node that starts does not wait for the end
 	}{
-		{"ExpiredToken", mailbox.Unavailable, false},
-		{"InvalidToken", mailbox.Unavailable, false},
-		{"TokenRefreshRequired", mailbox.Unavailable, false},
-		{"AuthorizationHeaderMalformed", mailbox.Unavailable, true},
-		{"MissingSecurityHeader", mailbox.Unavailable, true},
-		{"InvalidAccessKeyId", mailbox.Unavailable, true},
-		{"InvalidArgument", mailbox.Other, false},
-		{"InvalidRequest", mailbox.Other, false},
-		{"EntityTooLarge", mailbox.Other, false},
+		{"ExpiredToken", false},
+		{"InvalidToken", false},
+		{"TokenRefreshRequired", false},
+		{"AuthorizationHeaderMalformed", true},
+		{"MissingSecurityHeader", true},
+		{"InvalidAccessKeyId", true},
+		{"InvalidArgument", false},
+		{"InvalidRequest", false},
+		{"KMS.DisabledException", false},
+		{"RequestTimeout", false},
+		{"EntityTooLarge", false},
 	} {
 		t.Run(c.code, func(t *testing.T) {
 			t.Parallel()
@@ -60,7 +61,7 @@ func TestBadRequest(t *testing.T) {
 			}
 			_, errs["open the bucket"] = s3.Open(t.Context(), o)
 			for request, err := range errs {
-				if err == nil || mailbox.KindOf(err) != c.kind || s3.Refused(err) != c.refused {
+				if err == nil || mailbox.KindOf(err) != mailbox.Unavailable || s3.Refused(err) != c.refused {
 					t.Errorf("%s: got %v, of kind %v, refused: %t", request, err, mailbox.KindOf(err), s3.Refused(err))
 				}
 			}

@@ -8,7 +8,6 @@ import (
 	"net/http/httptest"
 	"net/http/httputil"
 	"net/url"
-	"os"
 	"strings"
 	"sync/atomic"
 	"testing"
@@ -92,7 +91,7 @@ func TestGateway(t *testing.T) {
 	}
 }
 
-// TestDeniedObject: only the object store's own 403 says that access to a blob is refused.
+// TestDeniedObject: only the object store's own answer says that access to a blob is refused.
 func TestDeniedObject(t *testing.T) {
 	for name, tt := range map[string]struct {
 		status int
@@ -101,6 +100,8 @@ func TestDeniedObject(t *testing.T) {
 	}{
 		"archived":       {http.StatusForbidden, "<Error><Code>InvalidObjectState</Code></Error>", true},
 		"access denied":  {http.StatusForbidden, "<Error><Code>AccessDenied</Code></Error>", true},
+		"disabled key":   {http.StatusBadRequest, "<Error><Code>KMS.DisabledException</Code></Error>", true},
+		"expired token":  {http.StatusBadRequest, "<Error><Code>ExpiredToken</Code></Error>", false},
 		"gateway":        {http.StatusForbidden, "<html><body>Forbidden</body></html>", false},
 		"internal error": {http.StatusInternalServerError, "<Error><Code>InternalError</Code></Error>", false},
 	} {
@@ -119,8 +120,10 @@ func TestDeniedObject(t *testing.T) {
 			})
 
 			_, err := s.Open(t.Context(), blob.NewID())
-			if mailbox.KindOf(err) != mailbox.Unavailable || errors.Is(err, os.ErrPermission) != tt.denied {
-				t.Errorf("got %v; want an unavailable blob, denied: %t", err, tt.denied)
+			for _, err := range []error{err, s.Probe(t.Context(), blob.NewID())} {
+				if mailbox.KindOf(err) != mailbox.Unavailable || errors.Is(err, blob.ErrRefused) != tt.denied {
+					t.Errorf("got %v; want an unavailable blob, denied: %t", err, tt.denied)
+				}
 			}
 		})
 	}

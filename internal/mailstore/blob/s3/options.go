@@ -6,6 +6,8 @@ import (
 	"net/http"
 	"time"
 
+	"github.com/rs/zerolog"
+
 	"github.com/starling-mail/starling/internal/base/defaults"
 )
 
@@ -34,6 +36,8 @@ type Options struct {
 	Retries int // attempts for each request; default 3
 
 	Connections int // simultaneous connections; default 64
+
+	Log zerolog.Logger // nothing is logged if unset
 }
 
 // minPartSize is the smallest size that S3 accepts for all parts except the last.

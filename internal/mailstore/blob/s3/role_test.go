@@ -8,8 +8,13 @@ import (
 	"net/netip"
 	"os"
 	"strings"
+	"sync/atomic"
 	"testing"
+	"testing/synctest"
 	"time"
+
+	"github.com/minio/minio-go/v7/pkg/credentials"
+	"github.com/rs/zerolog"
 
 	"github.com/starling-mail/starling/internal/mailstore/blob"
 	"github.com/starling-mail/starling/mailbox"
@@ -26,13 +31,17 @@ func (l *loopbackOnly) RoundTrip(r *http.Request) (*http.Response, error) {
 	return l.transport.RoundTrip(r)
 }
 
-// openWithRole opens a mock of a bucket, with the credentials of a mock of the metadata service.
-func openWithRole(t *testing.T, metadata, bucket http.HandlerFunc) (*Store, error) {
+func clearAWSVariables(t *testing.T) {
 	for _, variable := range os.Environ() { // some would send package minio to other services
 		if name, _, _ := strings.Cut(variable, "="); strings.HasPrefix(name, "AWS_") {
 			t.Setenv(name, "")
 		}
 	}
+}
+
+// openWithRole opens a mock of a bucket, with the credentials of a mock of the metadata service.
+func openWithRole(t *testing.T, metadata, bucket http.HandlerFunc) (*Store, error) {
+	clearAWSVariables(t)
 	metadataServer := httptest.NewServer(metadata)
 	t.Cleanup(metadataServer.Close)
 	bucketServer := httptest.NewServer(bucket)
@@ -96,5 +105,83 @@ func TestGatewayWithInstanceRole(t *testing.T) {
 	_, err = s.Put(t.Context(), blob.NewID(), strings.NewReader("mail"))
 	if mailbox.KindOf(err) != mailbox.Unavailable {
 		t.Errorf("got %v, want an outage", err)
+	}
+}
+
+// TestTokenThatEndsEarly: only an error that blames the token causes a renewal.
+func TestTokenThatEndsEarly(t *testing.T) {
+	for code, renews := range map[string]bool{"ExpiredToken": true, "InvalidObjectState": false} {
+		var refusing atomic.Bool
+		metadata := func(w http.ResponseWriter, r *http.Request) {
+			refusing.Store(false)
+			serveRole(w, r)
+		}
+		s, err := openWithRole(t, metadata, func(w http.ResponseWriter, r *http.Request) {
+			serveBucket(w, r)
+			if refusing.Load() {
+				w.WriteHeader(http.StatusBadRequest)
+				fmt.Fprintf(w, "<Error><Code>%s</Code><Token-0>%s</Token-0></Error>", code, strings.Repeat("x", 2*maxErrorHead))
+			}
+		})
+		if err != nil {
+			t.Fatal(err)
+		}
+		refusing.Store(true)
+		if err := s.Probe(t.Context(), blob.NewID()); response(err).Code != code {
+			t.Errorf("got %v, want %s", err, code)
+		}
+		if _, err := s.Put(t.Context(), blob.NewID(), strings.NewReader("mail")); (err == nil) != renews {
+			t.Errorf("after %s: %v", code, err)
+		}
+	}
+}
+
+// inProcess is a transport that calls a handler, and reaches no network.
+type inProcess http.HandlerFunc
+
+func (handle inProcess) RoundTrip(r *http.Request) (*http.Response, error) {
+	w := httptest.NewRecorder()
+	handle(w, r)
+	if err := r.Context().Err(); err != nil {
+		return nil, err
+	}
+	return w.Result(), nil
+}
+
+// TestFailedRenewal: credentials are used until they expire, and no longer.
+func TestFailedRenewal(t *testing.T) {
+	clearAWSVariables(t)
+	faults := map[string]http.HandlerFunc{
+		"fails": func(w http.ResponseWriter, _ *http.Request) { w.WriteHeader(http.StatusServiceUnavailable) },
+		"hangs": func(_ http.ResponseWriter, r *http.Request) { <-r.Context().Done() },
+	}
+	for name, fault := range faults {
+		synctest.Test(t, func(t *testing.T) {
+			service := http.HandlerFunc(serveRole) // its credentials last an hour
+			var log strings.Builder
+			o := Options{Log: zerolog.New(&log), Transport: inProcess(func(w http.ResponseWriter, r *http.Request) { service(w, r) })}
+			creds := credentials.New(newRole(o.withDefaults(), "http://127.0.0.1:1"))
+			works := func() bool {
+				value, err := creds.GetWithContext(nil)
+				return err == nil && value.SessionToken == "role-token"
+			}
+			if !works() {
+				t.Fatal("no first credentials")
+			}
+			service = fault
+			time.Sleep(55 * time.Minute)
+			began := time.Now()
+			if !works() || !works() || time.Since(began) > renewalTimeout || strings.Count(log.String(), "cannot renew") != 1 {
+				t.Errorf("the service %s: valid credentials fail, or take %v: %s", name, time.Since(began), &log)
+			}
+			time.Sleep(6 * time.Minute)
+			if works() {
+				t.Errorf("the service %s: expired credentials are used", name)
+			}
+			service = serveRole
+			if !works() {
+				t.Errorf("the service no longer %s, but there are no credentials", name)
+			}
+		})
 	}
 }

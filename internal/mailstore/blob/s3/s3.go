@@ -23,7 +23,6 @@ import (
 	"github.com/minio/minio-go/v7/pkg/s3utils"
 
 	"github.com/starling-mail/starling/internal/mailstore/blob"
-	"github.com/starling-mail/starling/internal/network/httpclient"
 	"github.com/starling-mail/starling/mailbox"
 )
 
@@ -56,11 +55,14 @@ func openWithRoleAt(ctx context.Context, o Options, roleURL string) (*Store, err
 	s := &Store{o: o.withDefaults(), open: make(map[blob.ID]*holding)}
 	s.buffers.New = func() any { return new(make([]byte, s.o.PartSize)) }
 	creds := credentials.NewStaticV4(o.AccessKey, o.SecretKey, "")
+	var transport http.RoundTripper = verified{timed{s.o.Transport, s.o.Timeout}}
 	if o.AccessKey == "" && o.SecretKey == "" {
-		creds = roleCredentials(s.o, roleURL)
+		role := newRole(s.o, roleURL)
+		creds = credentials.New(role)
+		transport = watchingToken{transport, role}
 	}
 	options := &minio.Options{Creds: creds, Secure: !o.Insecure, Region: o.Region,
-		Transport: verified{timed{s.o.Transport, s.o.Timeout}}, MaxRetries: s.o.Retries}
+		Transport: transport, MaxRetries: s.o.Retries}
 	if o.PathStyle {
 		options.BucketLookup = minio.BucketLookupPath
 	}
@@ -80,9 +82,9 @@ func openWithRoleAt(ctx context.Context, o Options, roleURL string) (*Store, err
 		_, _, err = s.get(ctx, blob.ID{}, make([]byte, 1), 0)
 	}
 	if response(err).StatusCode == http.StatusBadRequest {
-		// Only the body of an answer to GET says whether the credentials are the cause.
+		// Only the body of an answer to GET names the cause.
 		_, _, cause := s.get(ctx, blob.ID{}, make([]byte, 1), 0)
-		if concernsCredentials(response(cause)) {
+		if response(cause).StatusCode == http.StatusBadRequest {
 			err = cause
 		}
 	}
@@ -93,14 +95,6 @@ func openWithRoleAt(ctx context.Context, o Options, roleURL string) (*Store, err
 		return nil, failure(op, err)
 	}
 	return s, nil
-}
-
-// roleCredentials returns the credentials of the machine's role. Their service is no object store, so
-// it needs a client of its own: that of the bucket would take its answers for a gateway's pages.
-func roleCredentials(o Options, url string) *credentials.Credentials {
-	client := httpclient.New(httpclient.Options{})
-	client.Transport = timed{o.Transport, o.Timeout}
-	return credentials.New(&credentials.IAM{Endpoint: url, Client: client})
 }
 
 func (s *Store) name(id blob.ID) string { return s.o.Prefix + id.String() }
@@ -148,6 +142,17 @@ func (s *Store) Open(ctx context.Context, id blob.ID) (blob.Blob, error) {
 		return nil, readFailure(op, err)
 	}
 	return o, nil
+}
+
+var _ blob.Prober = (*Store)(nil)
+
+// Probe implements blob.Prober. It reads one byte, because HEAD succeeds for an archived object.
+func (s *Store) Probe(ctx context.Context, id blob.ID) error {
+	_, _, err := s.get(ctx, id, make([]byte, 1), 0)
+	if response(err).StatusCode == http.StatusRequestedRangeNotSatisfiable { // the blob is empty
+		return nil
+	}
+	return readFailure("probe blob", err)
 }
 
 // hold records that a blob is open, or returns false if the blob is deleted.
