@@ -10,6 +10,7 @@ import (
 
 	"github.com/jackc/pgx/v5"
 
+	"github.com/starling-mail/starling/internal/base/pause"
 	"github.com/starling-mail/starling/internal/mailstore/records"
 )
 
@@ -198,6 +199,11 @@ func (s *Store) recordIncarnation(ctx context.Context, c *pgx.Conn, incarnation 
 			return err
 		}
 	}
+	if state.behind && !state.changed && s.trace.latest().System == "" {
+		if err := s.awaitOtherNodes(ctx, c); err != nil {
+			return err
+		}
+	}
 	timeout := strconv.FormatInt(recordIncarnationTimeout.Milliseconds(), 10)
 	if err := send(ctx, c, []stmt{
 		{SQL: `begin`},
@@ -213,8 +219,11 @@ func (s *Store) recordIncarnation(ctx context.Context, c *pgx.Conn, incarnation 
 	if err != nil {
 		return err
 	}
-	if state.behind {
+	switch {
+	case state.behind && s.trace.latest().System != "":
 		reason = "the database lacks a commit that this node has seen"
+	case state.behind && !state.changed:
+		reason = "PostgreSQL has restarted while no node ran, and this node has no earlier state that rules out a restore"
 	}
 	lossless := state.promoted && reason == ""
 	jump := state.behind || state.changed && !lossless
@@ -241,6 +250,22 @@ func (s *Store) recordIncarnation(ctx context.Context, c *pgx.Conn, incarnation 
 			Msg("the database was restored from a backup or has failed over: UIDs and ModSeqs of all mailboxes jump ahead")
 	} else if state.promoted {
 		s.o.Log.Info().Msg("the database has switched over, and all nodes confirm that nothing was lost")
+	}
+	return nil
+}
+
+// awaitOtherNodes gives the nodes that ran before the server's start a moment to connect again. Their
+// traces tell a restart from a restore, and so spare a node without a trace the jump.
+func (s *Store) awaitOtherNodes(ctx context.Context, c *pgx.Conn) error {
+	const query = `SELECT EXISTS (SELECT FROM witnesses) AND ` + unprovenQuery
+	deadline := time.Now().Add(s.o.confirmWait)
+	for time.Now().Before(deadline) {
+		var expected bool
+		err := c.QueryRow(ctx, query).Scan(&expected)
+		if err != nil || !expected {
+			return err
+		}
+		pause.Sleep(ctx, askEvery)
 	}
 	return nil
 }

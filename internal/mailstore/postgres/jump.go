@@ -55,7 +55,7 @@ func (s *Store) beginJump(ctx context.Context, c *pgx.Conn, incarnation string, 
 			SET line = $1, cursor = regexp_replace(cursor, '[.][^.]*', '.' || to_hex($1::bigint))
 			WHERE line = $2`
 		addJump = `INSERT INTO jumps (line, ended_line, known_line, steps, last_box)
-			VALUES ($1, $2, $3,
+			VALUES ($1, $2, coalesce(nullif($3::bigint, 0), ` + serverRunQuery + `),
 				greatest($4, (SELECT max(steps) FROM jumps)) + 1,
 				nextval(pg_get_serial_sequence('mailboxes', 'box')))`
 	)

@@ -1,6 +1,7 @@
 package postgres
 
 import (
+	"errors"
 	"path/filepath"
 	"testing"
 	"time"
@@ -123,5 +124,39 @@ func TestRestoredBaseBackup(t *testing.T) {
 				next++
 			}
 		})
+	}
+}
+
+// TestNodeWithoutTrace: UIDs jump once if the server may be a restored copy, and never if a node has
+// used it since its start.
+func TestNodeWithoutTrace(t *testing.T) {
+	p := start(t)
+	defer p.Close()
+	create(t, p, t.Name(), "template0")
+	o := Options{URL: p.URL(t.Name()), Blobs: blobs(t), NoMaintenance: true}
+	var inbox mailbox.ID
+	withNewNode := func(work func(*Store)) (uidNext imap.UID) {
+		t.Helper()
+		s := open(t, o)
+		work(s)
+		snapshot, err := s.Snapshot(t.Context(), inbox)
+		if err := errors.Join(err, s.Close()); err != nil {
+			t.Fatal(err)
+		}
+		return snapshot.Counts.UIDNext
+	}
+	idle := func(*Store) {}
+	withNewNode(func(s *Store) { _, inbox = addAccount(t, s, "ada") })
+	if err := p.Backup(); err != nil {
+		t.Fatal(err)
+	}
+	if next := withNewNode(func(s *Store) { add(t, s, inbox, mail(1, 500)) }); next != 2 {
+		t.Errorf("UIDNEXT is %d without a restart of the server", next)
+	}
+	restore(t, p)
+	for start := range 3 {
+		if next := withNewNode(idle); next != 1+uidJump {
+			t.Errorf("UIDNEXT is %d at start %d after the restore, want one jump", next, start)
+		}
 	}
 }

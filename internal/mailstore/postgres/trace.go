@@ -38,11 +38,24 @@ func (r feedRow) xid() string { return strconv.FormatUint(r.XID, 10) }
 // Line (see beginJump). The table jumps records the Lines that a jump has left behind; nodes of an
 // earlier version record the last one in the mailboxes. Any other Line had not begun when the
 // backup was made.
-const behindQuery = `CASE WHEN encode(system, 'hex') <> $1 THEN false
+const behindQuery = `CASE WHEN $1 = '' THEN ` + unprovenQuery + `
+	WHEN encode(system, 'hex') <> $1 THEN false
 	WHEN line <> $2 AND EXISTS (SELECT FROM jumps WHERE $2 IN (ended_line, known_line)) THEN false
 	WHEN line <> $2 THEN EXISTS (SELECT FROM mailboxes) AND NOT EXISTS (SELECT FROM mailboxes WHERE ended_line = $2)
 	WHEN feed_floor >= $3::text::xid8 THEN false
 	ELSE NOT EXISTS (SELECT FROM feed WHERE xid = $3::text::xid8 AND at = $4) END`
+
+// unprovenQuery replaces a trace. A node without one cannot tell a restored copy from a restarted
+// server. So it assumes the copy, unless other nodes have used the server since its start, or have
+// made it jump for this reason.
+const unprovenQuery = `EXISTS (SELECT FROM mailboxes)
+	AND coalesce((SELECT at FROM feed ORDER BY xid DESC LIMIT 1) < pg_postmaster_start_time(), true)
+	AND NOT EXISTS (SELECT FROM witnesses WHERE at > pg_postmaster_start_time())
+	AND NOT EXISTS (SELECT FROM jumps WHERE known_line = ` + serverRunQuery + `)`
+
+// serverRunQuery identifies the time since the server's start. A node without a trace knows no Line, and
+// records this in jumps.known_line instead. It is negative, unlike any Line.
+const serverRunQuery = `-(extract(epoch FROM pg_postmaster_start_time()) * 1000000)::bigint`
 
 // A lastState is the most advanced state of the database that a node has seen.
 type lastState struct {
