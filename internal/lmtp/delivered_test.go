@@ -1,11 +1,14 @@
 package lmtp
 
 import (
+	"context"
 	"errors"
 	"net"
 	"slices"
 	"strings"
 	"testing"
+	"testing/synctest"
+	"time"
 
 	"github.com/starling-mail/starling/internal/format/message"
 )
@@ -48,4 +51,25 @@ func TestDeliveryIsReportedAfterTheAnswer(t *testing.T) {
 			t.Errorf("%s: got %v, reported as delivered: %t", to, err, reported)
 		}
 	}
+}
+
+// TestSlowEventsDelayTheReplyOnce: the limit is for the message, not for each recipient.
+func TestSlowEventsDelayTheReplyOnce(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		p := spooler{maxMessage: 100}
+		text, err := p.receive(strings.NewReader("Subject: hi\r\n\r\n"))
+		if err != nil {
+			t.Fatal(err)
+		}
+		defer text.Close()
+		route := &Route{
+			Delivered: func(int64, func() (message.Summary, error)) {},
+			Flush:     func(ctx context.Context) { <-ctx.Done() },
+		}
+		began := time.Now()
+		reportDeliveries(text, []recipient{{address: "ada", route: route}, {address: "bob", route: route}}, nil)
+		if took := time.Since(began); took != time.Second {
+			t.Errorf("the reply has waited %v", took)
+		}
+	})
 }

@@ -9,6 +9,7 @@ import (
 	"slices"
 	"sync"
 	"sync/atomic"
+	"time"
 
 	"github.com/starling-mail/starling/internal/format/message"
 	"github.com/starling-mail/starling/internal/frontend/ending"
@@ -62,6 +63,8 @@ type Route struct {
 	// Delivered is called when the server has accepted the message, before the sender gets the reply.
 	// size is in bytes. summarize reads the message once for all recipients, and is valid during the call.
 	Delivered func(size int64, summarize func() (message.Summary, error))
+	// Flush, if set, follows Delivered for all recipients. It returns when their events are stored, or ctx ends.
+	Flush func(ctx context.Context)
 }
 
 func (r *Route) dial(ctx context.Context) (nc net.Conn, host string, err error) {
@@ -209,9 +212,13 @@ func (h hops) deliver(s *Server, m mail, recipients []recipient) map[string]erro
 	return out
 }
 
-// reportDeliveries calls Route.Delivered for the recipients without an error.
+// flushWait is how long the reply to a message waits until its events are stored.
+const flushWait = time.Second
+
+// reportDeliveries calls Route.Delivered and Route.Flush for the recipients without an error.
 func reportDeliveries(text *spooled, recipients []recipient, errs map[string]error) {
 	var summarize func() (message.Summary, error)
+	var flushes []func(context.Context)
 	for _, to := range recipients {
 		if to.route == nil || to.route.Delivered == nil || errs[to.address] != nil {
 			continue
@@ -220,6 +227,17 @@ func reportDeliveries(text *spooled, recipients []recipient, errs map[string]err
 			summarize = sync.OnceValues(text.summarize)
 		}
 		to.route.Delivered(text.Size(), summarize)
+		if to.route.Flush != nil {
+			flushes = append(flushes, to.route.Flush)
+		}
+	}
+	if len(flushes) == 0 {
+		return
+	}
+	ctx, cancel := context.WithTimeout(context.Background(), flushWait) // the message is delivered, even if its sender has left
+	defer cancel()
+	for _, flush := range flushes {
+		flush(ctx)
 	}
 }
 

@@ -1,6 +1,7 @@
 package node
 
 import (
+	"context"
 	"slices"
 	"strings"
 	"time"
@@ -18,7 +19,8 @@ import (
 type deliveryEvents struct {
 	webhooks     []config.Webhook // only those for deliveries
 	hasListeners func() bool
-	record       mailstore.Publish // queues events for webhooks, without waiting
+	record       mailstore.Publish     // queues events for webhooks, without waiting
+	flush        func(context.Context) // waits until they are stored
 	publish      mailstore.Publish
 }
 
@@ -29,6 +31,7 @@ func (n *clusterStage) newDeliveryEvents(c *config.Config) *deliveryEvents {
 	}
 	if n.recorder != nil {
 		d.record = n.recorder.Record
+		d.flush = n.recorder.Flush
 		d.webhooks = slices.DeleteFunc(slices.Clone(c.Webhooks), func(w config.Webhook) bool {
 			return !namesKind(&w, webhook.KindDelivery)
 		})
@@ -42,6 +45,9 @@ func (d *deliveryEvents) observe(r *lmtp.Route) {
 	forWebhooks := slices.ContainsFunc(d.webhooks, func(w config.Webhook) bool { return w.Wants(owner.Name) })
 	if !forWebhooks && !d.hasListeners() {
 		return
+	}
+	if forWebhooks {
+		r.Flush = d.flush // the MTA will not repeat the mail
 	}
 	r.Delivered = func(size int64, summarize func() (message.Summary, error)) {
 		now := time.Now().UTC().Truncate(time.Microsecond) // as other nodes get it

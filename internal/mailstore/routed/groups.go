@@ -78,7 +78,7 @@ const (
 // A Recorder writes the events that an Upstream publishes on this node to the feed of an
 // EventStore, because durable groups read a feed, and an Upstream has none. Only one node, the
 // leader of a mailbox, publishes the mailbox's changes, so each change is recorded on one node.
-// After a crash, the events of the last moments may be missing.
+// After a crash, the events of the last moments may be missing, unless Flush has awaited them.
 type Recorder struct {
 	to   EventStore
 	next mailstore.Publish
@@ -91,19 +91,26 @@ type Recorder struct {
 	queue []mailbox.Event
 	lost  bool          // events were dropped, so all groups must be rebuilt
 	wake  chan struct{} // holds a value if there is work
+	hurry chan struct{} // holds a value if Flush waits
+
+	added    int           // number of all events so far; those that are not in queue are recorded or dropped
+	failing  bool          // the last attempt to record events has failed
+	progress chan struct{} // closed and replaced after each attempt
 }
 
 // NewRecorder returns a Recorder that records events in store, and passes them on to next. The
 // caller must either close the Recorder or pass it to SetRecorder.
 func NewRecorder(store EventStore, next mailstore.Publish, log zerolog.Logger) *Recorder {
 	r := &Recorder{
-		to:   store,
-		next: next,
-		log:  log,
-		stop: make(chan struct{}),
-		done: make(chan struct{}),
-		busy: make(chan struct{}, 1),
-		wake: make(chan struct{}, 1),
+		to:       store,
+		next:     next,
+		log:      log,
+		stop:     make(chan struct{}),
+		done:     make(chan struct{}),
+		busy:     make(chan struct{}, 1),
+		wake:     make(chan struct{}, 1),
+		hurry:    make(chan struct{}, 1),
+		progress: make(chan struct{}),
 	}
 	go r.run()
 	return r
@@ -119,6 +126,7 @@ func (r *Recorder) Publish(events []mailbox.Event) {
 // Record is Publish without passing the events on.
 func (r *Recorder) Record(events []mailbox.Event) {
 	r.mu.Lock()
+	r.added += len(events)
 	if len(r.queue)+len(events) > recordQueue {
 		r.queue, r.lost = nil, true
 	} else {
@@ -126,6 +134,24 @@ func (r *Recorder) Record(events []mailbox.Event) {
 	}
 	r.mu.Unlock()
 	pause.Wake(r.wake)
+}
+
+// Flush waits until all events so far are recorded, or ctx ends. It does not wait for a store that
+// fails. Concurrent calls share a transaction.
+func (r *Recorder) Flush(ctx context.Context) {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	goal := r.added
+	for r.added-len(r.queue) < goal && !r.failing && ctx.Err() == nil {
+		progress := r.progress
+		r.mu.Unlock()
+		pause.Wake(r.hurry)
+		select {
+		case <-progress:
+		case <-ctx.Done():
+		}
+		r.mu.Lock()
+	}
 }
 
 // run records events until Close.
@@ -146,7 +172,10 @@ func (r *Recorder) run() {
 		}
 		select {
 		case <-wake:
-			_ = pause.Sleep(context.Background(), recordGather)
+			select {
+			case <-time.After(recordGather):
+			case <-r.hurry:
+			}
 		case <-again:
 		case <-r.stop:
 			ctx, cancel := context.WithTimeout(context.Background(), recordLast)
@@ -184,14 +213,18 @@ func (r *Recorder) record(ctx context.Context) error {
 		if len(batch) == 0 {
 			return nil
 		}
-		if err := r.to.RecordEvents(ctx, batch); err != nil {
-			return err
-		}
+		err := r.to.RecordEvents(ctx, batch)
 		r.mu.Lock()
-		if !r.lost { // otherwise Publish has dropped this batch
+		if err == nil && !r.lost { // otherwise Publish has dropped this batch
 			r.queue = r.queue[len(batch):]
 		}
+		r.failing = err != nil
+		close(r.progress)
+		r.progress = make(chan struct{})
 		r.mu.Unlock()
+		if err != nil {
+			return err
+		}
 	}
 }
 

@@ -25,9 +25,11 @@ type eventStore struct {
 	down   error
 	names  []string
 	closed bool
+	delay  time.Duration // of each transaction
 }
 
 func (s *eventStore) RecordEvents(_ context.Context, events []mailbox.Event) error {
+	time.Sleep(s.delay)
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	if s.down != nil {
@@ -144,4 +146,34 @@ func TestGroupListRecordsWaitingEvents(t *testing.T) {
 			t.Errorf("got the recorded events %q and %v, want one", kept.names, err)
 		}
 	})
+}
+
+// TestFlush: a caller waits for the disk, but neither for further events nor beyond its own limit.
+func TestFlush(t *testing.T) {
+	for name, c := range map[string]struct {
+		delay, took time.Duration
+		down        error
+		recorded    int
+	}{
+		"healthy": {delay: time.Millisecond, took: time.Millisecond, recorded: 1},
+		"slow":    {delay: 3 * time.Second, took: time.Second},
+		"failing": {down: errors.New("the disk is full")},
+	} {
+		synctest.Test(t, func(t *testing.T) {
+			store := &eventStore{delay: c.delay, down: c.down}
+			r := routed.NewRecorder(store, nil, zerolog.Nop())
+			defer r.Close()
+			synctest.Wait()
+			ctx, cancel := context.WithTimeout(t.Context(), time.Second)
+			defer cancel()
+			began := time.Now()
+			r.Record([]mailbox.Event{{Name: "delivery"}})
+			r.Flush(ctx)
+			store.mu.Lock()
+			defer store.mu.Unlock()
+			if time.Since(began) != c.took || len(store.names) != c.recorded {
+				t.Errorf("%s: after %v, recorded are %q", name, time.Since(began), store.names)
+			}
+		})
+	}
 }
