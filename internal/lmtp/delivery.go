@@ -10,6 +10,8 @@ import (
 	"sync"
 	"time"
 
+	"github.com/emersion/go-imap/v2"
+
 	"github.com/starling-mail/starling/internal/auth"
 	"github.com/starling-mail/starling/internal/base/optional"
 	"github.com/starling-mail/starling/internal/frontend/gate"
@@ -251,13 +253,27 @@ func (s *Server) deliver(ctx context.Context, m *mail, to recipient) error {
 // user+detail@example.org, this is the mailbox with the name of the detail. If there is no such
 // mailbox, it is INBOX. Mail systems may change the case of an address. So if no mailbox has
 // exactly this name, target ignores the case, unless several mailboxes match. Options.MayPost can
-// refuse the mailbox.
+// refuse the mailbox, and senders by LMTP reach none for the user's own mail.
 func (s *Server) target(ctx context.Context, to recipient) (mailstore.Info, error) {
 	box, err := s.detailed(ctx, to)
+	if err == nil && to.client != nil && holdsOwnMail(box) {
+		return s.inbox(ctx, to)
+	}
 	if err == nil && box.Name != mailbox.Inbox && s.o.MayPost != nil && !s.o.MayPost(to.User, box.ID) {
 		return s.inbox(ctx, to)
 	}
 	return box, err
+}
+
+// holdsOwnMail reports whether mail in a mailbox would look like the user's own, or be deleted unseen.
+// Clients go by the name if no mailbox has the special use.
+func holdsOwnMail(box mailstore.Info) bool {
+	for _, use := range []imap.MailboxAttr{imap.MailboxAttrSent, imap.MailboxAttrDrafts, imap.MailboxAttrTrash} {
+		if slices.Contains(box.SpecialUse, use) || strings.EqualFold(`\`+box.Name, string(use)) {
+			return true
+		}
+	}
+	return false
 }
 
 // inbox returns the ID and the name of the recipient's INBOX.

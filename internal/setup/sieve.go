@@ -34,10 +34,10 @@ var setupDovecot24 string
 //go:embed templates/setupspam.sieve
 var setupSpam []byte
 
-// setupDetail is the filter that runs after those of the users, for plus addressing.
+// setupDetail is the template of the filter that runs after those of the users, for plus addressing.
 //
 //go:embed templates/setupdetail.sieve
-var setupDetail []byte
+var setupDetail string
 
 const (
 	// DovecotMark begins the configurations of Dovecot that Run has written.
@@ -113,15 +113,15 @@ func (s *setup) addFilters() error {
 	if err != nil {
 		return fmt.Errorf("user %s: %w", s.Filter, err)
 	}
-	if err := s.makeFilterFolder(); err != nil {
-		return err
-	}
 	text, err := dovecotTemplate()
 	if err != nil {
 		return err
 	}
 	c, err := s.env.LoadConfig()
 	if err != nil {
+		return err
+	}
+	if err := s.makeFilterFolder(c.Mailboxes.Default); err != nil {
 		return err
 	}
 	if err := LinkScripts(c.Server.DataDir, s.Scripts); err != nil {
@@ -141,7 +141,11 @@ func (s *setup) addFilters() error {
 }
 
 // makeFilterFolder creates the directory of the filters, with those that apply to all users.
-func (s *setup) makeFilterFolder() error {
+func (s *setup) makeFilterFolder(mailboxes []config.Mailbox) error {
+	detail, err := detailScript(mailboxes)
+	if err != nil {
+		return err
+	}
 	u, err := user.Lookup(mailUser)
 	if err != nil {
 		return err
@@ -153,8 +157,24 @@ func (s *setup) makeFilterFolder() error {
 	}
 	return errors.Join(
 		addScript(filepath.Join(s.Scripts, "spam.sieve"), setupSpam, uid, gid),
-		addScript(filepath.Join(s.Scripts, "detail.sieve"), setupDetail, uid, gid),
+		addScript(filepath.Join(s.Scripts, "detail.sieve"), detail, uid, gid),
 	)
+}
+
+// detailScript returns the filter for plus addressing. Dovecot does not learn the special uses of
+// mailboxes, so the filter has the usual and the configured names of Sent, Drafts and Trash.
+func detailScript(mailboxes []config.Mailbox) ([]byte, error) {
+	names := []string{`"Sent"`, `"Drafts"`, `"Trash"`}
+	escape := strings.NewReplacer(`\`, `\\`, `"`, `\"`)
+	for _, m := range mailboxes {
+		name := `"` + escape.Replace(m.Name) + `"`
+		if slices.Contains([]string{`\sent`, `\drafts`, `\trash`}, strings.ToLower(m.Use)) && !slices.Contains(names, name) {
+			names = append(names, name)
+		}
+	}
+	var script bytes.Buffer
+	err := display.Fill(&script, setupDetail, strings.Join(names, ", "))
+	return script.Bytes(), err
 }
 
 // addScript writes a filter, unless its file exists: the administrator may have changed it.

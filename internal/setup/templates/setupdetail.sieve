@@ -4,6 +4,10 @@ require ["envelope", "fileinto", "mailbox", "subaddress", "variables"];
 if envelope :detail :matches "to" ["Shared/*", "Other Users/*", "*~*"] {
   stop;
 }
+# Mail there would look like the user's own, or be deleted unseen.
+if envelope :detail :is "to" [{{.}}] {
+  stop;
+}
 if allof (envelope :detail :matches "to" "?*", mailboxexists "${0}") {
   fileinto "${0}";
 }
