@@ -15,6 +15,7 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/starling-mail/starling/internal/admin"
+	"github.com/starling-mail/starling/internal/base/atomicfile"
 	"github.com/starling-mail/starling/internal/base/display"
 	"github.com/starling-mail/starling/internal/config"
 	"github.com/starling-mail/starling/internal/format/message"
@@ -37,7 +38,8 @@ KEYS are those of the IMAP command SEARCH (RFC 9051, section 6.4.4), for example
   SINCE 1-Jun-2026 LARGER 1000000 NOT SEEN
   ALL
 
-Put single quotes around KEYS with parentheses or several words: 'SUBJECT "your invoice"'.`,
+Put single quotes around KEYS with parentheses or several words: 'SUBJECT "your invoice"'.
+Commands that change mail refuse an empty text, also after HEADER.`,
 	}, a.mailSearch(), a.mailFetch(), a.mailFlag(), a.mailMove(), a.mailCopy(), a.mailExpunge(),
 		a.mailRestore(), a.mailPurge())
 }
@@ -58,6 +60,9 @@ func (a *app) worksOnMail(w *admin.MailWork, cmd *cobra.Command, run func() erro
 			return err
 		}
 		w.Keys = searchKeys(args)
+		if changes && admin.HasEmptyText(w.Keys) {
+			return usageErrorf(admin.EmptyTextRefusal)
+		}
 		if w.Since, err = parseSince(since, time.Now()); err != nil {
 			return usageErrorf("--since: %w", err)
 		}
@@ -295,6 +300,11 @@ type mailOutput struct {
 	folder  string   // empty: standard output
 }
 
+// folderOf returns the directory for the file of a message.
+func (o mailOutput) folderOf(x foundMail) string {
+	return filepath.Join(o.folder, fileName(x.user), fileName(x.mailbox))
+}
+
 func (a *app) mailFetch() *cobra.Command {
 	w := &admin.MailWork{Do: admin.MailFetch}
 	var o mailOutput
@@ -334,10 +344,14 @@ func (a *app) fetchMail(w *admin.MailWork, o mailOutput) error {
 		return fmt.Errorf("%d messages match: use --output to write them into a directory, or more KEYS to select one", len(list))
 	}
 	written := 0
+	folders := map[string]bool{} // with written files
 	for _, x := range list {
 		err := a.writeMail(x, o)
 		if err == nil {
 			written++
+			if o.folder != "" {
+				folders[o.folderOf(x)] = true
+			}
 			continue
 		}
 		err = fmt.Errorf("%s %s, UID %d: %w", x.user, x.mailbox, x.uid, err)
@@ -346,6 +360,11 @@ func (a *app) fetchMail(w *admin.MailWork, o mailOutput) error {
 		}
 		fmt.Fprintln(a.stderr, display.Printable(err.Error()))
 		t.failures++
+	}
+	for folder := range folders {
+		if err := atomicfile.SyncTree(folder); err != nil {
+			return err
+		}
 	}
 	if o.folder != "" || len(list) == 0 {
 		fmt.Fprintf(a.stderr, "%s written\n", display.Count(written, "message"))
@@ -383,7 +402,7 @@ func (a *app) writeMail(x foundMail, o mailOutput) (err error) {
 		_, err = io.Copy(a.stdout, from)
 		return err
 	}
-	path := filepath.Join(o.folder, fileName(x.user), fileName(x.mailbox), fmt.Sprintf("%d.eml", x.uid))
+	path := filepath.Join(o.folderOf(x), fmt.Sprintf("%d.eml", x.uid))
 	if err := os.MkdirAll(filepath.Dir(path), 0o700); err != nil {
 		return err
 	}

@@ -21,6 +21,7 @@ import (
 	"github.com/starling-mail/starling/internal/auth"
 	"github.com/starling-mail/starling/internal/auth/oauth"
 	"github.com/starling-mail/starling/internal/auth/saslsocket"
+	"github.com/starling-mail/starling/internal/base/atomicfile"
 	"github.com/starling-mail/starling/internal/config"
 	"github.com/starling-mail/starling/internal/mailstore"
 	"github.com/starling-mail/starling/internal/network/cafile"
@@ -51,7 +52,7 @@ func saltKey(c *config.Config) ([]byte, error) {
 	if incomplete || errors.Is(err, fs.ErrNotExist) {
 		key = make([]byte, sha256.Size)
 		rand.Read(key)
-		err = os.WriteFile(path, key, 0o600)
+		err = atomicfile.Write(path, key, 0o600)
 	}
 	return key, err
 }

@@ -8,6 +8,8 @@ import (
 	"os"
 	"path/filepath"
 	"time"
+
+	"github.com/starling-mail/starling/internal/base/atomicfile"
 )
 
 // writeConfig writes the configuration file. If there is another one already, the administrator
@@ -41,6 +43,9 @@ func (s *setup) writeConfig(conf []byte, agreed bool) error {
 			return err
 		}
 	}
+	if err := atomicfile.SyncTree(s.ConfigFile); err != nil {
+		return err
+	}
 	return s.reportf("The configuration is %s", s.ConfigFile)
 }
 
@@ -62,14 +67,14 @@ func (s *setup) keepFile(path string, old []byte, agreed bool) error {
 	return s.reportf("The old file is now %s", kept)
 }
 
-// writeNew creates a file that only its owner may read. It fails if the file exists.
+// writeNew creates a file that only its owner may read, and that survives a loss of power. It fails if the file exists.
 func writeNew(path string, content []byte) error {
 	f, err := os.OpenFile(path, os.O_WRONLY|os.O_CREATE|os.O_EXCL, 0o600)
 	if err != nil {
 		return err
 	}
 	_, err = f.Write(content)
-	return errors.Join(err, f.Close())
+	return errors.Join(err, f.Sync(), f.Close(), atomicfile.SyncParents(path))
 }
 
 func exists(path string) bool {

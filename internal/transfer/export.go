@@ -15,13 +15,15 @@ import (
 	"slices"
 	"strings"
 
+	"github.com/starling-mail/starling/internal/base/atomicfile"
 	"github.com/starling-mail/starling/internal/mailstore"
 	"github.com/starling-mail/starling/mailbox"
 )
 
 // Export writes all mailboxes of a store as a Maildir++ tree, with the index files that Dovecot
 // adds to Maildirs. The directory must be empty or must not exist. Before the first message, Export
-// calls the function total, unless it is nil, with the size of all messages.
+// calls the function total, unless it is nil, with the size of all messages. After success, the tree survives
+// a loss of power.
 //
 // As usual in Maildirs, lines end in LF instead of CRLF. If Import could not restore a message
 // exactly from this form, its line ends stay unchanged.
@@ -62,7 +64,10 @@ func Export(ctx context.Context, store Store, folder string, total func(bytes in
 		}
 		ex.result.Folders++
 	}
-	return ex.result, writeSubscriptions(folder, infos)
+	if err := writeSubscriptions(folder, infos); err != nil {
+		return ex.result, err
+	}
+	return ex.result, atomicfile.SyncTree(folder)
 }
 
 type exporter struct {

@@ -57,7 +57,7 @@ func (s *Dir) Remove(name, origin string) error {
 	var aliases []string
 	for _, link := range s.linksTo(home) {
 		aliases = append(aliases, filepath.Base(link)+"@"+filepath.Base(filepath.Dir(link)))
-		if err := os.Remove(link); err != nil {
+		if err := removeLink(link); err != nil {
 			return err
 		}
 	}
@@ -190,7 +190,7 @@ func (s *Dir) Rename(from, to string, keep bool) error {
 		if err := replaceLink(home, target); err != nil || keep {
 			return err
 		}
-		return os.Remove(old)
+		return removeLink(old)
 	}
 	if err := moveScripts(old, home); err != nil {
 		return err
@@ -217,7 +217,7 @@ func (s *Dir) KeepLinks(name string, aliases []string) error {
 		if kept {
 			continue
 		}
-		if err := os.Remove(link); err != nil {
+		if err := removeLink(link); err != nil {
 			return err
 		}
 	}
@@ -276,18 +276,32 @@ func replaceLink(link, target string) error {
 	if err := os.Remove(link); err != nil && !errors.Is(err, fs.ErrNotExist) {
 		return err
 	}
-	return os.Symlink(target, link)
+	if err := os.Symlink(target, link); err != nil {
+		return err
+	}
+	return atomicfile.SyncParents(link)
 }
 
 // moveScripts moves a script directory. The link of an alias has no scripts, and is deleted.
 func moveScripts(from, to string) error {
 	if isLink(from) {
-		return os.Remove(from)
+		return removeLink(from)
 	}
 	if err := makeParent(to); err != nil {
 		return err
 	}
-	return os.Rename(from, to)
+	if err := os.Rename(from, to); err != nil {
+		return err
+	}
+	return errors.Join(atomicfile.SyncParents(to), atomicfile.SyncParents(from))
+}
+
+// removeLink deletes a link for good: after a loss of power, the next user of the name would inherit it.
+func removeLink(link string) error {
+	if err := os.Remove(link); err != nil {
+		return err
+	}
+	return atomicfile.SyncParents(link)
 }
 
 // makeParent creates the directory of a domain. Commands cannot give it to Dovecot's user, so it is

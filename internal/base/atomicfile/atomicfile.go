@@ -13,6 +13,9 @@ import (
 // partial follows the name of a file in that of its unfinished replacement.
 const partial = ".partial"
 
+// IsPartial reports whether a path is that of an unfinished replacement.
+func IsPartial(path string) bool { return strings.Contains(filepath.Base(path), partial) }
+
 // Write creates or replaces a file. When it returns nil, the content survives a loss of power.
 func Write(path string, content []byte, mode fs.FileMode) error {
 	return Fill(path, func(f *os.File) error {
