@@ -17,6 +17,9 @@ import (
 // ErrLostLog is wrapped by the error of BackupFolder.Restore if it has restored all but the last changes.
 var ErrLostLog = cleanup.ErrLostLog
 
+// ErrLostRoutes is wrapped by that error if the records of moved and migrated users are missing.
+var ErrLostRoutes = sqlite.ErrLostRoutes
+
 // A BackupFolder is a directory with backups of the embedded store.
 type BackupFolder interface {
 	List() []mailstore.BackupPoint

@@ -90,6 +90,9 @@ func (b *backupRun) run(ctx context.Context, keep int) (err error) {
 	if b.spare, err = blobSet(ctx, b.blobs); err != nil {
 		return err
 	}
+	if err := b.copyRoutes(); err != nil {
+		return err
+	}
 	b.s.keepBlobs.RLock()
 	defer b.s.keepBlobs.RUnlock()
 	changes, err := b.copyDatabase(ctx)

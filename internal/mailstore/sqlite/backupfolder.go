@@ -59,6 +59,8 @@ type backupEntry struct {
 	Size    int64     `json:"size"`                     // bytes of the database
 	Hash    string    `json:"sha256"`                   // of the database, see pageHash
 	Changes string    `json:"changes_sha256,omitempty"` // of the changesFile; the newest backup has none
+	// Routes is the SHA-256 of the archive with the routes, if there is one. Only the newest backup keeps it.
+	Routes string `json:"routes_sha256,omitempty"`
 	// Damaged means that the database had another hash when the next backup replaced its pages.
 	Damaged bool `json:"damaged,omitempty"`
 	// FaultyBlobs were missing or damaged in the store. The next backup copies them again, because
@@ -121,6 +123,9 @@ func (f *Backups) openForReading() error {
 
 func (f *Backups) openForWriting() error {
 	if err := os.MkdirAll(f.dir, 0o700); err != nil {
+		return err
+	}
+	if err := atomicfile.SyncParents(f.dir); err != nil {
 		return err
 	}
 	if err := f.lockFolder(); err != nil {

@@ -40,6 +40,9 @@ func (f *Backups) prune(ctx context.Context, keep int, blobs blob.Store, spare m
 			return err
 		}
 	}
+	if err := f.pruneRoutes(); err != nil {
+		return err
+	}
 	stillNeeded := func(id blob.ID, _ [16]byte) error {
 		delete(spare, id)
 		return nil

@@ -36,7 +36,8 @@ const opRestore = "restore backup"
 //
 // If messages are missing or damaged in the backup, Restore restores everything else, and the
 // error is a *mailstore.Damage. So it does for a copy of a data directory without its last commits;
-// then the error wraps cleanup.ErrLostLog.
+// then the error wraps cleanup.ErrLostLog. The routes are always those of the newest backup; if they
+// cannot be restored, the error wraps ErrLostRoutes.
 func (f *Backups) Restore(ctx context.Context, at time.Time, dir string) (time.Time, error) {
 	e, err := f.at(at)
 	if err != nil {
@@ -51,6 +52,7 @@ func (f *Backups) Restore(ctx context.Context, at time.Time, dir string) (time.T
 	}
 	damage := new(mailstore.Damage)
 	lost := false
+	var routesErr error
 	err = atomicfile.Fill(filepath.Join(dir, databaseName), func(file *os.File) (err error) {
 		if f.db == nil {
 			lost, err = copyStore(ctx, file, f.file, e.Size)
@@ -60,24 +62,30 @@ func (f *Backups) Restore(ctx context.Context, at time.Time, dir string) (time.T
 		if err != nil {
 			return err
 		}
-		return f.restoreBodies(ctx, file.Name(), files, damage)
+		if err := f.restoreBodies(ctx, file.Name(), files, damage); err != nil {
+			return err
+		}
+		routesErr = f.restoreRoutes(dir) // before the database gets its name, and lets a server start
+		return nil
 	})
 	if err != nil {
 		_ = os.Remove(filepath.Join(dir, blobsName)) // only if it is empty; it would block the next attempt
 		return e.Time, failure(opRestore, err)
 	}
-	err = f.checkRestored(ctx, dir, damage)
-	switch {
-	case err != nil:
+	if err := errors.Join(atomicfile.SyncParents(dir), f.checkRestored(ctx, dir, damage)); err != nil {
 		return e.Time, failure(opRestore, err)
-	case lost && damage.Count() > 0:
-		return e.Time, errors.Join(cleanup.ErrLostLog, damage)
-	case lost:
-		return e.Time, cleanup.ErrLostLog
-	case damage.Count() > 0:
-		return e.Time, damage
 	}
-	return e.Time, nil
+	var losses []error
+	if routesErr != nil {
+		losses = append(losses, fmt.Errorf("%w: %w", ErrLostRoutes, routesErr))
+	}
+	if lost {
+		losses = append(losses, cleanup.ErrLostLog)
+	}
+	if damage.Count() > 0 {
+		losses = append(losses, damage)
+	}
+	return e.Time, errors.Join(losses...)
 }
 
 // checkRestored adds the damaged messages of a restored database to damage. The store may have had them

@@ -49,6 +49,7 @@ func (f *Backups) Verify(ctx context.Context, report func(fault string)) error {
 		report(fault)
 		return nil
 	}
+	f.verifyRoutes(report)
 	for _, e := range slices.Backward(f.earlier()) {
 		fault := f.verifyChanges(ctx, e)
 		if fault != "" {
