@@ -155,6 +155,7 @@ func runOutageSite(t *testing.T, mode string, keys func(*outageSite) string) *ou
 		if !strings.Contains(string(question), "correct-horse") {
 			w.WriteHeader(http.StatusUnauthorized)
 		}
+		io.WriteString(w, `{"success": true}`)
 	}))
 	t.Cleanup(source.Close)
 	s := &outageSite{

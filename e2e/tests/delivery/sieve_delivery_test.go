@@ -45,6 +45,7 @@ if header :is "subject" "ada+filtered" { fileinto "Shared/Closed"; }
 		"shared+Closed":       {"shared", "INBOX"},
 		"team+Closed":         {"shared", "INBOX"}, // an alias
 		"ada+Archive":         {"ada", "Archive"},
+		"ada+Sent":            {"ada", "INBOX"},
 		"ada+Missing":         {"ada", "INBOX"},
 		"ada+Shared/Closed":   {"ada", "INBOX"},
 		"ada+~53hared/Closed": {"ada", "INBOX"},
@@ -69,7 +70,7 @@ if header :is "subject" "ada+filtered" { fileinto "Shared/Closed"; }
 
 	got := placesBySubject(t, n, map[string][]string{
 		"shared":     {"INBOX", "Open", "Closed"},
-		"ada":        {"INBOX", "Archive"},
+		"ada":        {"INBOX", "Archive", "Sent"},
 		"bob":        {"INBOX"},
 		"locked":     {"INBOX"},
 		"postmaster": {"INBOX"},
