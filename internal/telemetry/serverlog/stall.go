@@ -1,18 +1,28 @@
 package serverlog
 
 import (
+	"bytes"
 	"io"
+	"os"
 	"sync/atomic"
 	"time"
+
+	"golang.org/x/sys/unix"
+	"golang.org/x/term"
 )
 
-// stallAfter is how long lines wait for a write in progress, before they are dropped.
-const stallAfter = time.Second
+const (
+	// stallAfter is how long a line waits for the log's reader.
+	stallAfter = time.Second
+	// pipeRoom is the number of bytes that a writable pipe or socket accepts without blocking, on Linux.
+	pipeRoom = 4096
+)
 
-// A stallGuard keeps a log that nobody reads from stopping the server. Only the goroutine whose write
-// hangs waits for the reader. Lines are written by their own goroutines, so a crash loses none.
+// A stallGuard keeps a log that nobody reads from holding up the server or its stop. Write returns when
+// its line is written, so a crash loses none, but it waits at most stallAfter for that.
 type stallGuard struct {
 	w       io.Writer
+	fd      int           // of w, if poll can tell whether a write would block; otherwise -1
 	writing chan struct{} // has an element during each write
 	dropped atomic.Int64  // lines since the last write has begun
 	// report is called after a stall, with the number of dropped lines.
@@ -20,7 +30,11 @@ type stallGuard struct {
 }
 
 func newStallGuard(w io.Writer) *stallGuard {
-	return &stallGuard{w: w, writing: make(chan struct{}, 1)}
+	g := &stallGuard{w: w, fd: -1, writing: make(chan struct{}, 1)}
+	if file, ok := w.(*os.File); ok && !term.IsTerminal(int(file.Fd())) {
+		g.fd = int(file.Fd())
+	}
+	return g
 }
 
 // Write writes one line, or drops it.
@@ -29,13 +43,41 @@ func (g *stallGuard) Write(line []byte) (int, error) {
 		g.dropped.Add(1)
 		return len(line), nil
 	}
-	n, err := g.w.Write(line)
+	if g.hasRoom(line) {
+		return len(line), g.write(line)
+	}
+
+	// A blocked write cannot be interrupted, so it gets a goroutine that nobody has to wait for.
+	own := bytes.Clone(line)
+	written := make(chan error, 1)
+	go func() { written <- g.write(own) }()
+	select {
+	case err := <-written:
+		return len(line), err
+	case <-time.After(stallAfter):
+		return len(line), nil
+	}
+}
+
+// hasRoom reports whether the line can be written without waiting for the reader.
+func (g *stallGuard) hasRoom(line []byte) bool {
+	if g.fd < 0 || len(line) > pipeRoom {
+		return false
+	}
+	log := []unix.PollFd{{Fd: int32(g.fd), Events: unix.POLLOUT}}
+	ready, err := unix.Poll(log, 0)
+	return err == nil && ready > 0
+}
+
+// write writes a line, and ends the caller's turn.
+func (g *stallGuard) write(line []byte) error {
+	_, err := g.w.Write(line)
 	dropped := g.dropped.Swap(0)
 	<-g.writing
 	if dropped > 0 {
 		g.report(dropped)
 	}
-	return n, err
+	return err
 }
 
 // awaitTurn reports whether the caller may write.
