@@ -298,7 +298,7 @@ func TestCustomGreeting(t *testing.T) {
 	check("imap", "* OK", "] Starling ready")
 	check("pop3", "+OK", "+OK test.example ready")
 	check("managesieve", "OK", `OK "test.example ready"`)
-	check("submission", "220", "220 test.example ESMTP")
+	check("submission", "220", "220 test.example ESMTP ready")
 }
 
 // servesName reports whether a client with at most this TLS version gets a certificate for a name.

@@ -302,7 +302,7 @@ func TestSubmission(t *testing.T) {
 		plain: "235 2.7.0 Welcome\n", "dG9rZW4=": "334 eyJzdGF0dXMiOiI0MDEifQ==\n"})
 	_, dial := start(t, Submission, f)
 	c := dial()
-	c.say("EHLO client", "220 mail.example.org ESMTP\n250-mail.example.org\n250-SIZE 100\n250-8BITMIME\n250 AUTH PLAIN LOGIN XOAUTH2\n")
+	c.say("EHLO client", "220 mail.example.org ESMTP ready\n250-mail.example.org\n250-AUTH PLAIN LOGIN XOAUTH2\n250-SIZE 100\n250 8BITMIME\n")
 	c.say("MAIL FROM:<>", "530 5.7.0 Log in first\n")
 	c.say("AUTH", "501 5.5.2 AUTH needs a mechanism\n")
 	c.say("AUTH PLAIN !", "501 5.5.2 The login was cancelled or malformed\n")
@@ -315,7 +315,7 @@ func TestSubmission(t *testing.T) {
 // TestLMTPAtSubmission: an MTA that delivers to the wrong port keeps its mail.
 func TestLMTPAtSubmission(t *testing.T) {
 	_, dial := start(t, Submission, newFake(t, "220 x\n", map[string]string{"EHLO": "250 x\n"}))
-	dial().say("LHLO mta", "220 mail.example.org ESMTP\n421 4.3.5 This port is for submission, not for LMTP\n")
+	dial().say("LHLO mta", "220 mail.example.org ESMTP ready\n421 4.3.5 This port is for submission, not for LMTP\n")
 }
 
 // TestNamedSubmission: a server without AUTH learns from the proxy who sends, as from nginx.
@@ -323,7 +323,7 @@ func TestNamedSubmission(t *testing.T) {
 	f := newFake(t, "220 x\n", map[string]string{"EHLO": "250-x\n250-XCLIENT NAME ADDR LOGIN\n250 8BITMIME\n", "XCLIENT": "220 x\n"})
 	_, dial := start(t, Submission, f)
 	c := dial()
-	c.say("EHLO client", "220 mail.example.org ESMTP\n250-mail.example.org\n250-8BITMIME\n250 AUTH PLAIN LOGIN XOAUTH2\n")
+	c.say("EHLO client", "220 mail.example.org ESMTP ready\n250-mail.example.org\n250-AUTH PLAIN LOGIN XOAUTH2\n250 8BITMIME\n")
 	f.came()
 	c.say("AUTH PLAIN "+plain, "235 2.7.0 Welcome\n")
 	equal(t, "login", f.came(), "EHLO mail.example.org\nXCLIENT NAME=[UNAVAILABLE] ADDR=127.0.0.1 LOGIN=ada\nEHLO client")

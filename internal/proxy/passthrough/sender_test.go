@@ -92,7 +92,7 @@ func TestSenderIsEnforced(t *testing.T) {
 			})
 			_, dial := start(t, Submission, f, withTarget(func(t *Target) { t.Sender = sharedAddress }))
 			d := dial()
-			d.say("AUTH PLAIN "+plain, "220 mail.example.org ESMTP\n235 ok\n")
+			d.say("AUTH PLAIN "+plain, "220 mail.example.org ESMTP ready\n235 ok\n")
 			for _, line := range []string{"MAIL FROM:<ann@example.org>", "MAIL FROM:<@help@example.org:ann@example.org>", "BURL imap://x LAST"} {
 				d.say(line, refusal)
 			}

@@ -15,8 +15,7 @@ type submission struct{}
 var smtpRefusals = refusals{wrong: "535 5.7.8", later: "454 4.7.0", mechanism: "504 5.5.4", syntax: "501 5.5.2"}
 
 func (submission) greet(c *client) error {
-	line := "220 " + c.srv.o.Hostname + " ESMTP " + c.srv.greeting("")
-	return c.say(strings.TrimSpace(line))
+	return c.say("220 " + c.srv.o.Hostname + " ESMTP " + c.srv.greeting("ready"))
 }
 
 func (p submission) command(c *client, line string) error {
@@ -57,16 +56,21 @@ func (p submission) command(c *client, line string) error {
 }
 
 // features returns the answer to EHLO. Clients do not repeat EHLO after the login, so they get the
-// extensions of the servers.
+// extensions of the servers. Monitoring probes look for "250-STARTTLS" and "250-AUTH", so neither is
+// the last line.
 func (submission) features(c *client) []string {
-	lines := usable(c.srv.featuresOf(c.ctx, Submission))
+	var lines []string
 	if c.offersTLS() {
 		lines = append(lines, "STARTTLS")
 	}
 	if c.mayLogin() {
 		lines = append(lines, "AUTH "+strings.Join(c.srv.o.Mechanisms(), " "))
 	}
-	return helloReply(c.srv.o.Hostname, lines)
+	extensions := usable(c.srv.featuresOf(c.ctx, Submission))
+	if len(extensions) == 0 {
+		extensions = []string{"OK"} // promises nothing
+	}
+	return helloReply(c.srv.o.Hostname, append(lines, extensions...))
 }
 
 // usable returns the extensions that work through the proxy.
