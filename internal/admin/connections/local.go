@@ -58,7 +58,7 @@ func (l *Local) List(which imapserver.Selection, after uint64) Reply {
 
 // End ends connections of this node, and returns their number. A user stands for all names of the account.
 func (l *Local) End(which imapserver.Selection) (ended int) {
-	if which.User != "" && l.Upstreams != nil {
+	if l.endsAccount(which) {
 		l.Proxy.NoteKick(which.User)
 	}
 	for _, name := range l.namesOf(which.User) {
@@ -66,6 +66,12 @@ func (l *Local) End(which imapserver.Selection) (ended int) {
 		ended += l.endByName(which)
 	}
 	return ended
+}
+
+// endsAccount reports whether a selection has all clients of a user who may be on a backend. Only then may
+// the connections to the backend end, because the user's other clients share them.
+func (l *Local) endsAccount(which imapserver.Selection) bool {
+	return l.Upstreams != nil && which.User != "" && which == imapserver.Selection{User: which.User}
 }
 
 // namesOf returns a name, and the others under which clients have opened the same account. With
@@ -98,7 +104,7 @@ func (l *Local) endByName(which imapserver.Selection) int {
 	}
 	ended := l.IMAP.Disconnect(which)
 	ended += l.Passthrough.End(SelectPassthrough(which))
-	if which.User != "" && l.Upstreams != nil {
+	if l.endsAccount(which) {
 		l.Upstreams.Relocate(which.User) // the backend must verify the next login
 	}
 	return ended
