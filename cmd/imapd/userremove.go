@@ -105,14 +105,17 @@ func (a *app) eraseUser(name string) error {
 }
 
 // lastRemoved returns the last removed user with this name who can be restored, or nil.
-func (a *app) lastRemoved(name string) (*admin.RemovedUser, error) {
+func (a *app) lastRemoved(name string) (*admin.RemovedUser, error) { return a.findRemoved(name, "") }
+
+// findRemoved is like lastRemoved. If id is not empty, it finds only the user with this ID.
+func (a *app) findRemoved(name, id string) (*admin.RemovedUser, error) {
 	name = a.normalized(name)
 	list, err := do(a, admin.ListRemoved{})
 	if mailbox.KindOf(err) == mailbox.Cannot { // the store keeps none
 		return nil, nil
 	}
 	for _, u := range slices.Backward(list) {
-		if u.Name == name {
+		if u.Name == name && (id == "" || u.ID == id) {
 			return &u, nil
 		}
 	}
@@ -208,11 +211,12 @@ func (a *app) userRemoved() *cobra.Command {
 
   REMOVED     time of the removal
   KEPT UNTIL  "imapd user restore" works until then; afterwards the account is deleted
-  STORAGE     size of the mail`,
+  STORAGE     size of the mail
+  ID          for "imapd user restore --id", if several removed users have one name`,
 		Args: noArguments,
 		RunE: func(cmd *cobra.Command, _ []string) error {
-			return showAll(a, admin.ListRemoved{}, "NAME\tREMOVED\tKEPT UNTIL\tSTORAGE\tMESSAGES", func(u admin.RemovedUser) []any {
-				return []any{u.Name, minuteOf(u.Removed), minuteOf(u.Until), quota.FormatSize(u.Storage), u.Messages}
+			return showAll(a, admin.ListRemoved{}, "NAME\tREMOVED\tKEPT UNTIL\tSTORAGE\tMESSAGES\tID", func(u admin.RemovedUser) []any {
+				return []any{u.Name, minuteOf(u.Removed), minuteOf(u.Until), quota.FormatSize(u.Storage), u.Messages, u.ID}
 			})
 		},
 	})

@@ -245,6 +245,7 @@ func (o WasRemoved) do(ctx context.Context, s *Service) (bool, error) {
 
 // A RemovedUser is a removed user whose account can be restored.
 type RemovedUser struct {
+	ID       string    `json:"id"` // of the account; tells removed users with one name apart
 	Name     string    `json:"name"`
 	Aliases  []string  `json:"aliases,omitempty"`
 	Removed  time.Time `json:"removed"`
@@ -278,6 +279,7 @@ func (ListRemoved) do(ctx context.Context, s *Service) ([]RemovedUser, error) {
 	users := make([]RemovedUser, len(list))
 	for i, u := range list {
 		users[i] = RemovedUser{
+			ID:       u.User.Account.String(),
 			Name:     u.User.Name,
 			Aliases:  u.User.Aliases,
 			Removed:  u.Removed,
@@ -289,10 +291,11 @@ func (ListRemoved) do(ctx context.Context, s *Service) ([]RemovedUser, error) {
 	return users, err
 }
 
-// RestoreUser restores the last removed user of this name. If As is not empty, the user gets this
-// name.
+// RestoreUser restores the removed user with this name and RemovedUser.ID, or without an ID the last
+// one of this name. If As is not empty, the user gets this name.
 type RestoreUser struct {
 	User string `json:"-"`
+	ID   string `json:"id,omitempty"`
 	As   string `json:"as,omitempty" log:"new_name"`
 }
 
@@ -300,6 +303,10 @@ func (o RestoreUser) do(ctx context.Context, s *Service) (User, error) {
 	found, err := s.removedNamed(ctx, "restore user", o.User)
 	if err != nil {
 		return User{}, err
+	}
+	found = slices.DeleteFunc(found, func(u mailbox.RemovedUser) bool { return o.ID != "" && u.User.Account.String() != o.ID })
+	if len(found) == 0 {
+		return User{}, &mailbox.Error{Kind: mailbox.NonExistent, Op: "restore user", Text: "no removed user of this name has the ID " + o.ID}
 	}
 	last := found[len(found)-1].User
 	name := last.Name

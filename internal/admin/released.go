@@ -173,7 +173,7 @@ func (s *Service) RemovedUsers(ctx context.Context) ([]RemovedUser, error) {
 
 // Deprecated: Use [Do] with [RestoreUser].
 func (s *Service) RestoreUser(ctx context.Context, user, as string) (User, error) {
-	return Do(ctx, s, RestoreUser{user, as})
+	return Do(ctx, s, RestoreUser{User: user, As: as})
 }
 
 // Deprecated: Use [Do] with [DeleteRemoved].
