@@ -151,119 +151,119 @@ groups:
           summary: '{{ $labels.instance }} has no free local port for connections to {{ $labels.subject }}.'
           runbook: docs/troubleshooting.md#a-node-has-no-free-local-ports
       - alert: StarlingPasswordsUnchecked
-        expr: 'sum by (subject) (starling_problem{kind="passwords_unchecked"})'
+        expr: 'sum by (namespace, subject) (starling_problem{kind="passwords_unchecked"})'
         for: 1m
         labels: { severity: critical, kind: passwords_unchecked }
         annotations:
           summary: '{{ $labels.subject }} accepts any password, so Starling refuses these logins.'
           runbook: docs/troubleshooting.md#any-password-is-accepted
       - alert: StarlingPasswordProbesSkipped
-        expr: 'sum by (subject) (starling_problem{kind="password_probes_skipped"})'
+        expr: 'sum by (namespace, subject) (starling_problem{kind="password_probes_skipped"})'
         for: 15m
         labels: { severity: warning, kind: password_probes_skipped }
         annotations:
           summary: 'Starling may not notice if {{ $labels.subject }} stops checking passwords.'
           runbook: docs/troubleshooting.md#any-password-is-accepted
       - alert: StarlingLoginSourceFails
-        expr: 'sum by (subject) (starling_problem{kind="login_source_failing"} unless starling_problem_isolated)'
+        expr: 'sum by (namespace, subject) (starling_problem{kind="login_source_failing"} unless starling_problem_isolated)'
         for: 5m
         labels: { severity: critical, kind: login_source_failing }
         annotations:
           summary: 'The login source {{ $labels.subject }} is failing, so its users cannot log in.'
           runbook: docs/troubleshooting.md#a-login-source-fails
       - alert: StarlingUpstreamDown
-        expr: 'label_replace(starling_upstream_up == 0, "subject", "$1", "upstream", "(.*)") or sum by (subject) (starling_problem{kind="upstream_unused"})'
+        expr: 'label_replace(starling_upstream_up == 0, "subject", "$1", "upstream", "(.*)") or sum by (namespace, subject) (starling_problem{kind="upstream_unused"})'
         for: 1m
         labels: { severity: critical, kind: upstream_unused }
         annotations:
           summary: 'The [[upstream]] {{ $labels.subject }} is down, or all its backends are drained or marked down.'
           runbook: docs/troubleshooting.md#an-upstream-has-no-server-in-use
       - alert: StarlingServerDown
-        expr: 'sum by (subject) (starling_problem{kind="backend_unreachable"})'
+        expr: 'sum by (namespace, subject) (starling_problem{kind="backend_unreachable"})'
         for: 1m
         labels: { severity: critical, kind: backend_unreachable }
         annotations:
           summary: 'The backend {{ $labels.subject }} is unreachable from {{ $value }} nodes.'
           runbook: docs/troubleshooting.md#a-backend-is-unreachable
       - alert: StarlingServerFails
-        expr: 'sum by (subject) (starling_problem{kind="backend_failing"})'
+        expr: 'sum by (namespace, subject) (starling_problem{kind="backend_failing"})'
         for: 3m
         labels: { severity: critical, kind: backend_failing }
         annotations:
           summary: 'The backend {{ $labels.subject }} answers, but logins, commands or deliveries fail.'
           runbook: docs/troubleshooting.md#a-backend-fails
       - alert: StarlingUsersFail
-        expr: 'sum by (subject) (starling_problem{kind="users_failing"} unless starling_problem_isolated)'
+        expr: 'sum by (namespace, subject) (starling_problem{kind="users_failing"} unless starling_problem_isolated)'
         for: 5m
         labels: { severity: warning, kind: users_failing }
         annotations:
           summary: 'The backend {{ $labels.subject }} returns internal errors for some users; its disk may be full. Run "imapd status" to list the users.'
           runbook: docs/troubleshooting.md#a-backend-fails
       - alert: StarlingServerStuck
-        expr: 'sum by (subject) (starling_problem{kind="backend_stuck"} unless starling_problem_isolated)'
+        expr: 'sum by (namespace, subject) (starling_problem{kind="backend_stuck"} unless starling_problem_isolated)'
         for: 5m
         labels: { severity: warning, kind: backend_stuck }
         annotations:
           summary: 'The backend {{ $labels.subject }} leaves commands unanswered for seconds.'
           runbook: docs/troubleshooting.md#a-backend-does-not-answer-commands
       - alert: StarlingServerAddressDown
-        expr: 'sum by (subject) (starling_problem{kind="backend_address_down"} unless starling_problem_isolated)'
+        expr: 'sum by (namespace, subject) (starling_problem{kind="backend_address_down"} unless starling_problem_isolated)'
         for: 15m
         labels: { severity: warning, kind: backend_address_down }
         annotations:
           summary: 'An address of the backend {{ $labels.subject }} accepts no connections. Run "imapd status" to see which.'
           runbook: docs/troubleshooting.md#an-address-of-a-backend-is-down
       - alert: StarlingServerFull
-        expr: 'sum by (subject) (starling_problem{kind="backend_full"} unless starling_problem_isolated)'
+        expr: 'sum by (namespace, subject) (starling_problem{kind="backend_full"} unless starling_problem_isolated)'
         for: 5m
         labels: { severity: warning, kind: backend_full }
         annotations:
           summary: 'The backend {{ $labels.subject }} is at a connection limit.'
           runbook: docs/troubleshooting.md#a-backend-is-at-its-connection-limit
       - alert: StarlingUserLimit
-        expr: 'sum by (subject) (starling_problem{kind="user_limit"} unless starling_problem_isolated)'
+        expr: 'sum by (namespace, subject) (starling_problem{kind="user_limit"} unless starling_problem_isolated)'
         for: 10m
         labels: { severity: warning, kind: user_limit }
         annotations:
           summary: 'Users are at the connection limit of the backend {{ $labels.subject }}. Run "imapd status" to list the users.'
           runbook: docs/troubleshooting.md#a-backend-is-at-its-connection-limit
       - alert: StarlingServerSlow
-        expr: 'sum by (subject) (starling_problem{kind="backend_slow"} unless starling_problem_isolated)'
+        expr: 'sum by (namespace, subject) (starling_problem{kind="backend_slow"} unless starling_problem_isolated)'
         for: 5m
         labels: { severity: warning, kind: backend_slow }
         annotations:
           summary: 'The backend {{ $labels.subject }} takes more than 500 ms to answer.'
           runbook: docs/troubleshooting.md#a-backend-is-slow
       - alert: StarlingMasterRefused
-        expr: 'sum by (subject) (starling_problem{kind="master_refused"})'
+        expr: 'sum by (namespace, subject) (starling_problem{kind="master_refused"})'
         for: 5m
         labels: { severity: warning, kind: master_refused }
         annotations:
           summary: 'The backend {{ $labels.subject }} refuses the master user.'
           runbook: docs/troubleshooting.md#the-master-user-is-refused
       - alert: StarlingMailboxesUnwatched
-        expr: 'sum by (subject) (starling_problem{kind="mailboxes_unwatched"} unless starling_problem_isolated)'
+        expr: 'sum by (namespace, subject) (starling_problem{kind="mailboxes_unwatched"} unless starling_problem_isolated)'
         for: 5m
         labels: { severity: warning, kind: mailboxes_unwatched }
         annotations:
           summary: 'Open mailboxes of the [[upstream]] {{ $labels.subject }} are not watched, so idle clients learn late of new mail.'
           runbook: docs/troubleshooting.md#mailboxes-are-not-watched
       - alert: StarlingLoginsQueued
-        expr: 'sum by (subject) (starling_problem{kind="logins_queued"})'
+        expr: 'sum by (namespace, subject) (starling_problem{kind="logins_queued"})'
         for: 5m
         labels: { severity: warning, kind: logins_queued }
         annotations:
           summary: 'Logins are queued at {{ $labels.subject }}, for lack of CPU time or because of login_interval.'
           runbook: docs/troubleshooting.md#logins-are-queued
       - alert: StarlingMailboxesPolled
-        expr: 'sum by (subject) (starling_problem{kind="mailboxes_polled"} unless starling_problem_isolated)'
+        expr: 'sum by (namespace, subject) (starling_problem{kind="mailboxes_polled"} unless starling_problem_isolated)'
         for: 10m
         labels: { severity: warning, kind: mailboxes_polled }
         annotations:
           summary: 'Mailboxes of the [[upstream]] {{ $labels.subject }} are only polled because of a connection limit, so new mail appears with a delay.'
           runbook: docs/troubleshooting.md#mailboxes-are-only-polled
       - alert: StarlingGrantFails
-        expr: 'sum by (subject) (starling_problem{kind="grant_failing"})'
+        expr: 'sum by (namespace, subject) (starling_problem{kind="grant_failing"})'
         for: 5m
         labels: { severity: critical, kind: grant_failing }
         annotations:
@@ -277,7 +277,7 @@ groups:
           summary: '{{ $labels.instance }} has lost quorum: users of its server pools cannot log in.'
           runbook: docs/troubleshooting.md#quorum-is-lost
       - alert: StarlingVoterDown
-        expr: 'sum by (subject) (starling_problem{kind="voter_down"})'
+        expr: 'sum by (namespace, subject) (starling_problem{kind="voter_down"})'
         for: 10m
         labels: { severity: warning, kind: voter_down }
         annotations:
@@ -291,35 +291,35 @@ groups:
           summary: 'The backends or server pool settings of {{ $labels.instance }} differ from those of other nodes.'
           runbook: docs/troubleshooting.md#settings-differ-between-nodes
       - alert: StarlingBackendAmbiguous
-        expr: 'sum by (subject) (starling_problem{kind="backend_ambiguous"})'
+        expr: 'sum by (namespace, subject) (starling_problem{kind="backend_ambiguous"})'
         for: 15m
         labels: { severity: warning, kind: backend_ambiguous }
         annotations:
           summary: 'The name of {{ $labels.subject }} has several addresses. List each machine in the pool.'
           runbook: docs/troubleshooting.md#a-name-in-a-pool-has-several-addresses
       - alert: StarlingResolverFailing
-        expr: 'sum by (subject) (starling_problem{kind="resolver_failing"})'
+        expr: 'sum by (namespace, subject) (starling_problem{kind="resolver_failing"})'
         for: 5m
         labels: { severity: warning, kind: resolver_failing }
         annotations:
           summary: 'The name of the backend {{ $labels.subject }} cannot be resolved, so its last known addresses are used.'
           runbook: docs/troubleshooting.md#the-resolver-fails
       - alert: StarlingReturnDelayed
-        expr: 'sum by (subject) (starling_problem{kind="return_delayed"})'
+        expr: 'sum by (namespace, subject) (starling_problem{kind="return_delayed"})'
         for: 5m
         labels: { severity: warning, kind: return_delayed }
         annotations:
           summary: 'Users for whom the backend {{ $labels.subject }} does not work keep waiting for their earlier backend.'
           runbook: docs/troubleshooting.md#users-wait-for-their-earlier-backend
       - alert: StarlingMoveDelayed
-        expr: 'sum by (subject) (starling_problem{kind="move_delayed"})'
+        expr: 'sum by (namespace, subject) (starling_problem{kind="move_delayed"})'
         for: 10m
         labels: { severity: warning, kind: move_delayed }
         annotations:
           summary: 'A drain or a move is waiting for a write on {{ $labels.subject }}.'
           runbook: docs/troubleshooting.md#a-drain-or-a-move-does-not-finish
       - alert: StarlingWebhookLate
-        expr: 'sum by (subject) (starling_problem{kind="events_late"})'
+        expr: 'sum by (namespace, subject) (starling_problem{kind="events_late"})'
         for: 10m
         labels: { severity: warning, kind: events_late }
         annotations:
@@ -333,20 +333,20 @@ groups:
           summary: 'The event listener {{ $labels.subject }} on {{ $labels.instance }} hangs, keeps failing or is too slow.'
           runbook: docs/troubleshooting.md#an-event-listener-fails
       - alert: StarlingWebhookRefused
-        expr: 'sum by (subject) (starling_problem{kind="dead_letters"})'
+        expr: 'sum by (namespace, subject) (starling_problem{kind="dead_letters"})'
         labels: { severity: warning, kind: dead_letters }
         annotations:
           summary: '{{ $labels.subject }} has dead letters. Run "imapd events dead list" to see them.'
           runbook: docs/troubleshooting.md#a-webhook-gets-no-events
       - alert: StarlingWatchFails
-        expr: 'sum by (subject) (starling_problem{kind="watch_failing"})'
+        expr: 'sum by (namespace, subject) (starling_problem{kind="watch_failing"})'
         for: 15m
         labels: { severity: warning, kind: watch_failing }
         annotations:
           summary: 'Watched accounts of the [[upstream]] {{ $labels.subject }} cannot be read. Run "imapd events watches --failing" to see why.'
           runbook: docs/troubleshooting.md#a-watched-account-fails
       - alert: StarlingNoticesFail
-        expr: 'sum by (subject) (starling_problem{kind="device_failing"})'
+        expr: 'sum by (namespace, subject) (starling_problem{kind="device_failing"})'
         for: 30m
         labels: { severity: warning, kind: device_failing }
         annotations:
@@ -360,18 +360,25 @@ groups:
           summary: '{{ $labels.instance }} cannot reach any other node, so its clients see their changes with a delay.'
           runbook: docs/troubleshooting.md#a-node-is-missing
       - alert: StarlingNodeMissing
-        expr: 'sum by (subject) (starling_problem{kind="node_missing"})'
+        expr: 'sum by (namespace, subject) (starling_problem{kind="node_missing"})'
         for: 2m
         labels: { severity: warning, kind: node_missing }
         annotations:
           summary: 'The node {{ $labels.subject }} is missing from the cluster.'
           runbook: docs/troubleshooting.md#a-node-is-missing
       - alert: StarlingNameConflict
-        expr: 'sum by (subject) (starling_problem{kind="name_conflict"})'
+        expr: 'sum by (namespace, subject) (starling_problem{kind="name_conflict"})'
         labels: { severity: warning, kind: name_conflict }
         annotations:
           summary: 'Two nodes have the name {{ $labels.subject }}.'
           runbook: docs/troubleshooting.md#two-nodes-have-one-name
+      - alert: StarlingClockWrong
+        expr: 'starling_problem{kind="clock_wrong"}'
+        for: 5m
+        labels: { severity: warning, kind: clock_wrong }
+        annotations:
+          summary: 'The clock of {{ $labels.instance }} differs from those of the other nodes, or has gone back by days.'
+          runbook: docs/troubleshooting.md#a-clock-is-wrong
       - alert: StarlingNodeNotReady
         expr: 'starling_problem{kind="node_not_ready"}'
         for: 1h

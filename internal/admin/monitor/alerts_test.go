@@ -5,6 +5,9 @@ import (
 	"os"
 	"os/exec"
 	"path/filepath"
+	"regexp"
+	"slices"
+	"strings"
 	"testing"
 
 	"github.com/starling-mail/starling/e2e/testhost"
@@ -39,6 +42,37 @@ func TestAlertsFire(t *testing.T) {
 		tests += `  promql_expr_test:
   - {expr: 'count by (alertname) (ALERTS{alertstate="firing"})', eval_time: 20m, exp_samples: [` + want + "]}\n"
 	}
+	runRuleTests(t, tests)
+}
+
+// TestAlertsKeepNamespace: the Prometheus Operator routes alerts by this label.
+func TestAlertsKeepNamespace(t *testing.T) {
+	testhost.NeedReal(t)
+	rules, err := filepath.Abs(alertsFile)
+	must(t, err)
+	text, err := os.ReadFile(rules)
+	must(t, err)
+	const labels = `job="starling",namespace="mail",instance="n1"`
+	series := []string{"up{" + labels + "}", "starling_upstream_up{" + labels + `,upstream="mail"}`}
+	tests := fmt.Sprintf("rule_files: [%q]\ntests:\n- interval: 1m\n  input_series:\n", rules)
+	for _, name := range series {
+		tests += fmt.Sprintf("  - {series: %q, values: 0+0x70}\n", name)
+	}
+	series = []string{"starling_build_info{" + labels + "}", "starling_problem_escalated{" + labels + `,kind="disk_low",subject="s"}`}
+	for _, kind := range regexp.MustCompile(`starling_problem\{kind="(\w+)"\}`).FindAllStringSubmatch(string(text), -1) {
+		series = append(series, fmt.Sprintf(`starling_problem{%s,kind=%q,subject="s"}`, labels, kind[1]))
+	}
+	for _, name := range slices.Compact(slices.Sorted(slices.Values(series))) {
+		tests += fmt.Sprintf("  - {series: %q, values: 1+0x70}\n", name)
+	}
+	runRuleTests(t, tests+fmt.Sprintf(`  promql_expr_test:
+  - {expr: 'ALERTS{namespace=""}', eval_time: 65m, exp_samples: []}
+  - {expr: 'count(count by (alertname) (ALERTS))', eval_time: 65m, exp_samples: [{labels: '{}', value: %d}]}
+`, strings.Count(string(text), "- alert: ")))
+}
+
+func runRuleTests(t *testing.T, tests string) {
+	t.Helper()
 	file := filepath.Join(t.TempDir(), "tests.yml")
 	must(t, os.WriteFile(file, []byte(tests), 0o600))
 	if out, err := exec.Command("promtool", "test", "rules", file).CombinedOutput(); err != nil {
