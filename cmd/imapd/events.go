@@ -18,13 +18,16 @@ import (
 )
 
 func (a *app) eventsCommand() *cobra.Command {
-	return group(&cobra.Command{
+	cmd := group(&cobra.Command{
 		Use:   "events",
 		Short: "Show and control webhooks and other consumers of events",
 		Long: `Show and control the durable groups. Each group handles every event of the store: the group
 of a webhook sends the events to a receiver. An event that the group cannot handle becomes
-a dead letter after some attempts, and the group continues.`,
-	}, a.eventsGroups(), a.eventsLag(), a.eventsDead(), a.eventsWatches(),
+a dead letter after some attempts, and the group continues.
+
+In a cluster of proxies, each node has its own events and dead letters. These commands then cover
+only this node, and the console's page "Webhooks" covers all nodes.`,
+	}, a.eventsGroups(), a.eventsLag(), a.eventsDead(),
 		a.changesGroup("pause", `Stop a group until "imapd events resume"; its events wait`,
 			admin.ChangeEventGroup{Paused: new(true)}),
 		a.changesGroup("resume", "Resume a paused group where it stopped",
@@ -32,6 +35,27 @@ a dead letter after some attempts, and the group continues.`,
 		a.changesGroup("rebuild", "Make a group reread the whole store; this has no effect on webhooks",
 			admin.ChangeEventGroup{Rebuild: new(true)}),
 		a.eventsRemove())
+	a.noteOtherProxies(cmd)
+	cmd.AddCommand(a.eventsWatches()) // they are in the store
+	return cmd
+}
+
+// noteOtherProxies makes the commands below cmd say so if other nodes have events of their own.
+func (a *app) noteOtherProxies(cmd *cobra.Command) {
+	for _, sub := range cmd.Commands() {
+		a.noteOtherProxies(sub)
+	}
+	if cmd.HasSubCommands() {
+		return
+	}
+	run := cmd.RunE
+	cmd.RunE = func(cmd *cobra.Command, args []string) error {
+		c, err := a.config() // the command reports the error
+		if err == nil && c.Cluster.Enabled && len(c.Upstreams) > 0 {
+			fmt.Fprintln(a.stderr, "note: this covers only this node, but each proxy of the cluster has its own events; the console shows all nodes")
+		}
+		return run(cmd, args)
+	}
 }
 
 // byGroup returns the groups sorted by name. If shards is true, a group has a row for each

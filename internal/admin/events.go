@@ -49,6 +49,13 @@ const deadPage = 100
 
 func (s *Service) whole() mailstore.Store { return cmp.Or(s.Whole, s.Store) }
 
+func (s *Service) eventNames() *webhook.Names {
+	if s.EventNames != nil {
+		return s.EventNames
+	}
+	return webhook.NewNames(s.whole())
+}
+
 // groupSources returns the databases that have durable groups, or an error if there are none.
 func (s *Service) groupSources(op string) ([]mailstore.GroupSource, error) {
 	list := s.whole().GroupSources()
@@ -191,7 +198,7 @@ func (o ListDead) each(ctx context.Context, s *Service, report func(DeadEvent)) 
 		return err
 	}
 	limit := o.Limit
-	names := webhook.NewNames(s.whole())
+	names := s.eventNames()
 	return s.eachSource(op, func(source mailstore.GroupSource) error {
 		for after := int64(0); limit > 0; {
 			page, err := source.DeadLetters(ctx, o.Group, after, min(limit, deadPage))
@@ -261,7 +268,7 @@ func (o GetDead) do(ctx context.Context, s *Service) (DeadEvent, error) {
 	if err != nil {
 		return DeadEvent{}, err
 	}
-	return deadEvent(ctx, webhook.NewNames(s.whole()), source, l)
+	return deadEvent(ctx, s.eventNames(), source, l)
 }
 
 // RedeliverDead marks dead letters, so that the node that serves their group handles them again. It

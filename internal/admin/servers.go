@@ -47,6 +47,8 @@ type UpstreamServer struct {
 	Weight   int      `json:"weight,omitempty"`  // its share of users within the pool; may be 0
 	Users    int      `json:"users"`             // logged in now
 	Failing  []string `json:"failing,omitempty"` // nodes that cannot reach it
+	// Last means that it is in use, and that no other server of its pool could take its users.
+	Last bool `json:"last,omitempty"`
 	// Problems are the other findings of the nodes: services that are full or fail.
 	Problems []ServerProblem `json:"problems,omitempty"`
 }

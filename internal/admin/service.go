@@ -15,6 +15,7 @@ import (
 	"github.com/starling-mail/starling/internal/admin/migrationplan"
 	"github.com/starling-mail/starling/internal/auth"
 	"github.com/starling-mail/starling/internal/events/push"
+	"github.com/starling-mail/starling/internal/events/webhook"
 	"github.com/starling-mail/starling/internal/mailstore"
 	"github.com/starling-mail/starling/internal/mailstore/sharing"
 	"github.com/starling-mail/starling/internal/proxy/oauth/grant"
@@ -31,6 +32,9 @@ type Service struct {
 	// since events may concern that mail. Whole is nil if there are no backends.
 	Whole mailstore.Store
 	Names *auth.Normalizer
+	// EventNames are the names that the running server's webhooks use, or nil. Only they have the users of
+	// backends.
+	EventNames *webhook.Names
 	// Sharing has the rights on shared mailboxes of the running server, or is nil.
 	Sharing *sharing.Watcher
 	// TrustDomain reports whether users see shared mailboxes of their domain without accepting them

@@ -60,6 +60,13 @@ func (s *Server) answerHere(ctx context.Context, r connections.Request) (connect
 		return connections.Reply{Servers: s.serverStats()}, nil
 	case connections.DescribeUser:
 		return connections.Reply{User: s.clients.UserState(which.User)}, nil
+	case connections.ListEvents:
+		return connections.Reply{Events: s.describeEvents(ctx, r.MaxDead)}, nil
+	case connections.ChangeEvents:
+		changed, err := s.admin.ChangeLocalEvents(ctx, r.Change)
+		return connections.Reply{Changed: changed}, err
+	case connections.ReadClock:
+		return connections.Reply{Time: time.Now()}, nil
 	case connections.ReadJournal:
 		return connections.Reply{Journal: s.frontends.Stages.Journal()}, nil
 	case connections.DescribeNode:
@@ -93,6 +100,8 @@ type adminClients struct {
 	*connections.Reporter
 	server *Server
 }
+
+var _ admin.EventNodes = adminClients{}
 
 // newAdminClients returns admin.Service.Clients. director may be nil.
 func (s *Server) newAdminClients(director admin.Director) adminClients {

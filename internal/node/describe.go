@@ -6,9 +6,12 @@ import (
 	"slices"
 	"strings"
 
+	"github.com/starling-mail/starling/internal/admin"
 	"github.com/starling-mail/starling/internal/admin/connections"
 	"github.com/starling-mail/starling/internal/admin/console"
 	"github.com/starling-mail/starling/internal/admin/monitor"
+	"github.com/starling-mail/starling/internal/config"
+	"github.com/starling-mail/starling/internal/mailstore/routed"
 )
 
 // describeAll asks all nodes to describe themselves. unanswered has only members, because the
@@ -73,6 +76,49 @@ func (s *Server) describe() console.Node {
 		})
 	}
 	return out
+}
+
+// missingNodes returns the nodes that belong to the cluster, but are not members.
+func (s *Server) missingNodes() []string {
+	if s.member == nil {
+		return nil
+	}
+	missing := slices.Concat(s.member.Missing(), s.absentNodes())
+	slices.Sort(missing)
+	return slices.Compact(missing)
+}
+
+// describeEvents completes admin.Service.LocalEvents by the facts that only a running node has.
+func (s *Server) describeEvents(ctx context.Context, maxDead int) admin.Events {
+	homeOf := func(shard string) string {
+		isOwn := shard == routed.UpstreamSource || s.config.Load().Store.Kind == config.StoreSQLite
+		if s.member == nil || !isOwn {
+			return ""
+		}
+		return s.member.Peers().Self()
+	}
+	events := s.admin.LocalEvents(ctx, maxDead)
+	parts := s.runner.Stats()
+	for i := range events.Receivers {
+		r := &events.Receivers[i]
+		r.Home = homeOf(r.Shard)
+		for _, part := range parts {
+			if part.Group != r.Name || part.Source != r.Shard {
+				continue
+			}
+			r.Failures = part.Failures
+			if part.Holding {
+				r.Error = part.LastError
+			}
+		}
+	}
+	for i, d := range events.Dead {
+		events.Dead[i].Home = homeOf(d.Shard())
+	}
+	for i, text := range events.Errors {
+		events.Errors[i] = s.displayName() + ": " + text
+	}
+	return events
 }
 
 // displayName returns the name by which operators know this node.

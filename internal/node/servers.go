@@ -99,6 +99,7 @@ func (s servers) configuredServers() []admin.UpstreamServer {
 			}
 			if isPool {
 				server.Weight = director.WeightOf(s.director.Decided(director.Weight + name))
+				server.Last = s.director.IsLast(name)
 			}
 			list = append(list, server)
 		}

@@ -14,6 +14,7 @@ import (
 	"github.com/starling-mail/starling/internal/base/pause"
 	"github.com/starling-mail/starling/internal/events/push"
 	"github.com/starling-mail/starling/internal/mailstore"
+	"github.com/starling-mail/starling/internal/mailstore/routed"
 	"github.com/starling-mail/starling/internal/search"
 	"github.com/starling-mail/starling/internal/search/opensearch"
 	"github.com/starling-mail/starling/internal/status"
@@ -34,6 +35,7 @@ type statusMonitor struct {
 
 	successes      successLearner
 	lostBroadcasts growingCounter
+	peerClocks     peerClocks
 
 	// Certificates and the cluster's keys are also reloaded on their own, whenever their files change.
 	certificateError, keysError atomic.Pointer[error]
@@ -80,6 +82,7 @@ func (s *Server) checkStatus() status.Report {
 		probing.Go(func() { s.proxy.CheckBackends(false) })
 	}
 	probing.Go(func() { s.learnSuccesses(context.Background()) })
+	probing.Go(s.compareClocks)
 	stored := s.queryStore()
 	probing.Wait()
 	return s.status.Update(s.gatherFacts(stored))
@@ -88,6 +91,7 @@ func (s *Server) checkStatus() status.Report {
 // followStatus records the history, and the time at which problems begin, until ctx ends.
 func (s *Server) followStatus(ctx context.Context) {
 	for pause.Sleep(ctx, status.Interval) == nil {
+		s.compareClocks()
 		s.status.Update(s.gatherFacts(s.queryStore()))
 	}
 }
@@ -167,6 +171,7 @@ func (s *Server) groupFacts(ctx context.Context, source mailstore.GroupSource) (
 			Name:    g.Name,
 			Webhook: strings.HasPrefix(g.Name, webhookGroup),
 			Index:   g.Name == search.GroupName || g.Name == opensearch.GroupName,
+			Local:   s.member != nil && source.Name == routed.UpstreamSource,
 			Paused:  g.Paused,
 			Rebuild: g.Rebuild,
 			Dead:    g.Dead,

@@ -38,6 +38,7 @@ func (s *Server) gatherFacts(stored storedFacts) *status.Facts {
 		NotReady:     s.state(),
 		NoIMAP:       lacksIMAP(s.config.Load()),
 		Certificates: s.certificateFacts(),
+		Clock:        s.clockFacts(),
 		Store: status.StoreFacts{
 			Errors:        stored.errors,
 			Identities:    stored.identities,

@@ -66,6 +66,7 @@ func check(f *Facts, samples []sample) []Problem {
 	c.checkCluster()
 	c.checkBroadcasts()
 	c.checkNode()
+	c.checkClock()
 	c.checkEvents()
 	c.checkClients()
 	c.checkRecipients()
@@ -371,6 +372,7 @@ func (c *checker) checkEvents() {
 		g.Paused = g.Paused || other.Paused
 		g.Rebuild = g.Rebuild || other.Rebuild
 		g.Lag = max(g.Lag, other.Lag)
+		g.Local = g.Local && g.Dead > 0 || other.Local
 		g.Dead += other.Dead
 		g.Error = cmp.Or(g.Error, other.Error)
 		groups[g.Name] = g
@@ -396,9 +398,14 @@ func (c *checker) checkGroup(g Group) {
 	case g.Error != "" || g.Lag > maxLag:
 		c.add(g.problem(EventsLate, "fails or is too slow, and its events are queued").because(g.Error))
 	}
-	if g.Dead > 0 {
-		c.add(g.problem(DeadLetters, "has "+count(g.Dead, "dead letter")))
+	if g.Dead == 0 {
+		return
 	}
+	state := "has " + count(g.Dead, "dead letter")
+	if g.Local { // otherwise equal numbers of two nodes would be listed as one problem
+		state += " on node " + c.Node
+	}
+	c.add(g.problem(DeadLetters, state))
 }
 
 // problem returns a problem of g. state completes a sentence that begins with the group's name.

@@ -27,6 +27,7 @@ type Facts struct {
 	OpenFiles, MaxFiles int
 	Disk                Disk
 	Certificates        []Certificate
+	Clock               ClockFacts
 
 	Symptoms  []clientstage.Symptom // their groups are backends, and "" for local users
 	Stages    []clientstage.Count
@@ -137,6 +138,7 @@ type Group struct {
 	Name    string
 	Webhook bool
 	Index   bool // it updates the search index
+	Local   bool // the other nodes of the cluster have their own events instead of these
 	Paused  bool
 	Rebuild bool          // it is being rebuilt, or waits for that
 	Lag     time.Duration // age of the oldest event that waits

@@ -49,6 +49,7 @@ const (
 	NodeOutdated   Kind = "node_outdated"
 	NodeNotReady   Kind = "node_not_ready"
 	LinkCut        Kind = "link_cut"
+	ClockWrong     Kind = "clock_wrong"
 
 	StageDown    Kind = "stage_down"
 	StageFailing Kind = "stage_failing"
@@ -200,6 +201,10 @@ var classes = []class{{
 	impact: "Most of its problems cannot be listed here.",
 	remedy: "Finish the upgrade.",
 }, {
+	kind: ClockWrong, severity: Warning, section: "a-clock-is-wrong",
+	impact: "Deleted mail and removed users can expire early, and other nodes may ignore changes to backends that are made there.",
+	remedy: "Correct the clock, and check its synchronisation (NTP).",
+}, {
 	kind: BackendStuck, severity: Warning, section: "a-backend-does-not-answer-commands",
 	impact: "These users' commands hang or disconnect them, and they are not notified of new mail.",
 	remedy: "Look for hanging storage, held locks or stopped processes on the backend, and for a firewall that drops connections.",
@@ -317,7 +322,7 @@ var classes = []class{{
 }, {
 	kind: DeadLetters, severity: Warning, section: "a-webhook-gets-no-events",
 	impact: "The receiver has missed these events.",
-	remedy: `List the errors with "imapd events dead list", then redeliver or delete the events.`,
+	remedy: `List the errors with "imapd events dead list" on a node that reports them, then redeliver or delete the events.`,
 }, {
 	kind: ListenerFailing, severity: Warning, section: "an-event-listener-fails",
 	impact: "The listener misses events.",

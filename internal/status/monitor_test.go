@@ -212,6 +212,7 @@ func TestStates(t *testing.T) {
 		{Facts{Groups: []Group{{Name: "g", Lag: time.Second, Error: "the cause"}, {Name: "g"}}}, "events_late", "the cause"},
 		{Facts{Groups: []Group{{Name: "g", Lag: time.Second, Paused: true}, {Name: "g"}}}, "events_late", "paused"},
 		{Facts{Groups: []Group{{Name: "g", Dead: 1}, {Name: "g", Dead: 2}}}, "dead_letters", "3 dead letters"},
+		{Facts{Groups: []Group{{Name: "g", Local: true, Dead: 2}, {Name: "g"}}}, "dead_letters", "2 dead letters on node"},
 		{Facts{Groups: []Group{{Name: "g", Webhook: true, Lag: time.Hour}}}, "events_late", "The receiver g fails"},
 		{Facts{Groups: []Group{{Name: "g", Index: true, Lag: time.Hour}}}, "events_late", "The search index (group g) fails"},
 		{Facts{Groups: []Group{{Name: "g", Index: true, Lag: time.Hour}}}, "events_late", "#search-is-slow"},

@@ -158,6 +158,24 @@ func (c *Cluster) Refusals(ctx context.Context) (list []auth.Refusal, unanswered
 	return list, unanswered, err
 }
 
+// EventsOfNodes implements admin.EventNodes.
+func (c *Cluster) EventsOfNodes(ctx context.Context, maxDead int) (nodes []admin.Events, unanswered []string, err error) {
+	unanswered, err = c.Each(ctx, Request{Action: ListEvents, MaxDead: maxDead}, func(_ string, r Reply) {
+		nodes = append(nodes, r.Events)
+	})
+	return nodes, unanswered, err
+}
+
+// ChangeEventsOn implements admin.EventNodes.
+func (c *Cluster) ChangeEventsOn(ctx context.Context, change admin.EventChange) (int, error) {
+	reply, err := c.AskNode(ctx, change.Home, Request{Action: ChangeEvents, Change: change})
+	if err != nil {
+		text := "node " + change.Home + " has not confirmed the change: " + err.Error()
+		return 0, &mailbox.Error{Kind: mailbox.Unavailable, Op: "change events", Text: text}
+	}
+	return reply.Changed, nil
+}
+
 // Disconnect implements admin.Connections.
 func (c *Cluster) Disconnect(ctx context.Context, which admin.Selection) (admin.Ended, error) {
 	return c.sumEnded(ctx, Request{Action: EndConnections, Which: which})

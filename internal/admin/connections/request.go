@@ -20,11 +20,14 @@ import (
 const (
 	ListConnections = "list"
 	EndConnections  = "end"
+	ChangeEvents    = "change events"
 	CountDatagrams  = "count datagrams"
 	CountLoggedOut  = "logged out"
 	DescribeNode    = "describe node"
 	DescribeUser    = "describe user"
+	ReadClock       = "read clock"
 	ReadJournal     = "read journal"
+	ListEvents      = "list events"
 	ListLockouts    = "list lockouts"
 	ListRecipients  = "list recipients"
 	ListRefusals    = "list refusals"
@@ -48,6 +51,9 @@ type Request struct {
 	AfterFailure bool `json:"after_failure,omitempty"`
 	// Planned lets running work finish, for EndConnections. Nodes before 0.10.0 ignore it.
 	Planned bool `json:"planned,omitempty"`
+	// MaxDead limits the dead letters of ListEvents, and Change is for ChangeEvents.
+	MaxDead int               `json:"max_dead,omitempty"`
+	Change  admin.EventChange `json:"change,omitzero"`
 }
 
 // A Reply is one node's answer to a Request.
@@ -55,10 +61,13 @@ type Reply struct {
 	Connections []admin.Connection  `json:"connections,omitempty"`
 	Next        uint64              `json:"next,omitempty"` // value of After for the next page; 0: this is the last page
 	Ended       int                 `json:"ended,omitempty"`
-	Node        *console.Node       `json:"node,omitempty"`   // for DescribeNode
-	User        UserState           `json:"user,omitzero"`    // for DescribeUser
-	Load        NodeLoad            `json:"load,omitzero"`    // for ReleaseClients
-	Journal     clientstage.Journal `json:"journal,omitzero"` // for ReadJournal
+	Node        *console.Node       `json:"node,omitempty"`    // for DescribeNode
+	User        UserState           `json:"user,omitzero"`     // for DescribeUser
+	Load        NodeLoad            `json:"load,omitzero"`     // for ReleaseClients
+	Journal     clientstage.Journal `json:"journal,omitzero"`  // for ReadJournal
+	Time        time.Time           `json:"time,omitzero"`     // for ReadClock
+	Events      admin.Events        `json:"events,omitzero"`   // for ListEvents
+	Changed     int                 `json:"changed,omitempty"` // dead letters, for ChangeEvents
 	Lockouts    []auth.Lockout      `json:"lockouts,omitempty"`
 	Unlocked    admin.Unlocked      `json:"unlocked,omitzero"`
 	Refusals    []auth.Refusal      `json:"refusals,omitempty"`

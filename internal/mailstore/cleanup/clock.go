@@ -1,6 +1,7 @@
 package cleanup
 
 import (
+	"cmp"
 	"context"
 	"encoding/json"
 	"fmt"
@@ -27,6 +28,17 @@ type Clock struct {
 	Seen    time.Time `json:"seen"`
 	Before  time.Time `json:"before,omitzero"`  // Seen before the jump
 	Noticed time.Time `json:"noticed,omitzero"` // the time after the jump
+
+	// Leap is the size of the last jump ahead, by which its correction is recognised.
+	Leap    time.Duration `json:"leap,omitzero"`
+	Setback Setback       `json:"setback,omitzero"`
+}
+
+// A Setback is a step of the clock back by more than maxGap. Mail that is deleted afterwards gets an
+// early date, and so expires early once the clock is corrected.
+type Setback struct {
+	From time.Time `json:"from"`
+	To   time.Time `json:"to"`
 }
 
 // Jumped reports whether retention periods are suspended.
@@ -35,6 +47,36 @@ func (c Clock) Jumped() bool { return !c.Before.IsZero() }
 // advance returns the Clock after it has seen the time now. It changes at most once in saveEvery,
 // unless the time jumps.
 func (c Clock) advance(now time.Time) Clock {
+	next := c.followJumps(now)
+	next.Leap = c.Leap
+	next.Setback = c.Setback
+	step := now.Sub(c.Seen)
+	switch {
+	case c.Seen.IsZero():
+	case step > maxGap && c.Setback != (Setback{}): // the setback is corrected
+		next.Setback = Setback{}
+	case step > maxGap:
+		next.Leap = now.Sub(next.Before)
+	case step < -maxGap && c.isCorrectedBy(now):
+		next.Leap = max(0, c.Leap+step)
+	case step < -maxGap:
+		next.Setback = Setback{From: cmp.Or(c.Setback.From, c.Seen), To: now}
+	case c.Setback.From.Sub(now) <= maxGap || now.Sub(c.Setback.To) >= jumpWait:
+		next.Setback = Setback{}
+	}
+	return next
+}
+
+// isCorrectedBy reports whether a step back to now undoes the last jump ahead.
+func (c Clock) isCorrectedBy(now time.Time) bool {
+	if c.Jumped() && c.Leap > 0 {
+		return c.Before.Sub(now) <= maxGap
+	}
+	return (c.Seen.Sub(now) - c.Leap).Abs() <= maxGap
+}
+
+// followJumps is advance for the fields that suspend retention periods.
+func (c Clock) followJumps(now time.Time) Clock {
 	gap := now.Sub(c.Seen)
 	switch {
 	case c.Seen.IsZero():
@@ -100,6 +142,14 @@ func (c *Cleaner) setClock(clock Clock) {
 			Msg("the clock has jumped, or the store was not running for days: nothing expires for now")
 	}
 	c.clock = clock
+}
+
+// LastSeenAhead returns the time that maintenance had already seen, if now is more than two days before it.
+// It returns the zero time otherwise, and three days after the step: then the clock is probably right.
+func (c *Cleaner) LastSeenAhead(now time.Time) time.Time {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	return c.clock.advance(now).Setback.From
 }
 
 // Now returns the time against which retention periods are measured: now, unless the clock has
