@@ -39,3 +39,12 @@ func TestConsole(t *testing.T) {
 	e2e.Administer(t, n, "", "user", "passwd", e2e.User, "--random")
 	e2e.AwaitDevices(t, n, 0)
 }
+
+// TestHelpDesk: in Chromium, each button does what it says. The steps are in e2e/browser.
+func TestHelpDesk(t *testing.T) {
+	e2e.Need(t, "node", "npm", "chromium")
+	t.Parallel()
+	address := e2e.FreeOn(t, 1)
+	n := e2e.StartNode(t, node.Settings{"console": {"listen": address, "tls": false}})
+	e2e.UseConsole(t, "helpdesk.js", e2e.ConsoleNode{Node: n, Console: address})
+}

@@ -83,7 +83,7 @@ func TestAdministrators(t *testing.T) {
 	}
 
 	b.get("/user?name="+root).press("New password", "do", "disable").sees("You cannot do this to yourself.")
-	b.get("/user?name="+ada).press("New password", "do", "disable", "user", "nobody", "sure", "yes").has(http.StatusNotFound)
+	b.get("/user?name="+ada).press("New password", "do", "disable", "user", "nobody", "sure", "yes").sees("No name has")
 	b.get("/account").press("Disconnect all devices", "do", "format the disk").has(http.StatusBadRequest)
 }
 
@@ -110,11 +110,12 @@ func TestAddAndRemoveUsers(t *testing.T) {
 	}
 	newBrowser(t, s).logIn("info@example.org", password).sees("My account").misses("Certificates")
 	s.logs(t, root, "user add", bob)
-	b.get("/users").press("Add", "user", ada, "administrator", "yes").sees("Add the administrator " + ada).press("Add the user").sees("The name " + ada + " is taken").misses("new password")
+	b.get("/users").press("Add", "user", ada, "administrator", "yes").sees("The name " + ada + " is taken").misses("new password")
+	b.press("Add", "user", "chief@example.org").sees("Add the administrator chief@example.org")
 
 	b.get("/user?name="+bob).press("Remove alias").sees("Remove the alias b@example.org of "+bob).press("Remove the alias").sees("The alias is removed.", "info@").misses("b@example.org Remove")
 	b.press("Add alias", "alias", "Sales@example.org").press("Add the alias").sees("The alias is added.", "info@example.org", "sales@example.org")
-	b.press("Add alias", "alias", ada).press("Add the alias").sees("taken").misses(ada + " Remove")
+	b.press("Add alias", "alias", ada).sees("taken").misses(ada + " Remove")
 	s.logs(t, root, "user aliases", bob)
 
 	b.press("Remove").sees("Remove "+bob+" with all mail?").press("Remove the user").sees(bob+" is removed.", "2 users", "Removed users "+"User Removed Kept until")
@@ -127,7 +128,7 @@ func TestDeadLetters(t *testing.T) {
 	s := newSite(t, nil)
 	s.deadLetter(t)
 	b := newBrowser(t, s).logIn(root, rootPassword).get("/events")
-	b.press("Send again").sees("Send dead letter 1 again?").press("Send again").sees("The server sends 1 event again.", "will be sent again")
+	b.press("Send again").sees("Send dead letter 1 of webhook:crm again?").press("Send again").sees("The server sends 1 event again.", "will be sent again")
 	b.press("Delete all").sees("Delete all dead letters of webhook:crm?", "never").press("Delete").sees("Deleted: 1 event.", "There are no dead letters.")
 	s.logs(t, root, "events dead delete", "")
 }
@@ -194,7 +195,8 @@ func TestDevices(t *testing.T) {
 	s.logs(t, ada, "user app-password revoke", ada)
 
 	// Users can end only their own connections.
-	b.press("Disconnect", "id", "a-3", "user", root).press("Disconnect").sees("Ended: 0 connections.")
+	b.press("Disconnect", "id", "a-3", "user", root, "sure", "yes").sees("The connection has ended")
+	b.press("Disconnect", "id", "", "sure", "yes").sees("The form names no connection.")
 	b.press("Disconnect").press("Disconnect").sees("Ended: 1 connection.")
 	elsewhere := newBrowser(t, s).logIn(ada, adaPassword)
 	b.press("Disconnect all devices").press("Disconnect all").sees("Ended: 1 connection.", "No mail program is connected.")
@@ -223,6 +225,11 @@ func TestAddPhone(t *testing.T) {
 	b := newBrowser(t, newSiteOn(t, store, func(o *Options) { o.Admin.Push = phones })).logIn(ada, adaPassword).get("/account")
 	choices := []string{"server", "ntfy https://127.0.0.1", "shows", "count", "folder", "INBOX"}
 	b.press("Add the phone", append(choices, "name", "Pocket")...).sees("needs a topic", "No device gets notifications yet.")
+	b.find(`<input id="push-topic"[^>]*aria-invalid`)
+	long := strings.Repeat("ü", push.MaxName)
+	form := *b
+	form.press("Add the phone", append(choices, "topic", "k3x9", "name", long+"ü")...).find(`<input id="push-name"[^>]*aria-invalid`)
+	form.press("Add the phone", append(choices, "name", long)...).sees("The device is added.", long+" ntfy")
 	b.press("Add the phone", append(choices, "topic", "k3x9")...).sees("The device is added.", "Pocket", "ntfy: https://127.0.0.1")
 	access = &mailbox.Error{Kind: mailbox.NoPerm}
 	b.get("/account").sees("Pocket", "suspended", "No notifications are sent")

@@ -7,6 +7,7 @@ import (
 	"net/http/httptest"
 	"net/url"
 	"regexp"
+	"slices"
 	"strings"
 	"testing"
 
@@ -95,6 +96,7 @@ func (b *browser) press(button string, fields ...string) *browser {
 			switch {
 			case n.Data == "input" && attribute(n, "name") == "folder":
 				values.Add("folder", attribute(n, "value"))
+			case n.Data == "input" && attribute(n, "name") == "administrator" && !hasAttribute(n, "checked"):
 			case n.Data == "input":
 				values.Set(attribute(n, "name"), attribute(n, "value"))
 			case n.Data == "button" && !found && textOf(n) == button:
@@ -160,6 +162,10 @@ func (b *browser) has(status int) *browser {
 func (b *browser) logIn(user, password string) *browser {
 	b.t.Helper()
 	return b.get("/login").press("Log in", "user", user, "password", password)
+}
+
+func hasAttribute(n *html.Node, name string) bool {
+	return slices.ContainsFunc(n.Attr, func(a html.Attribute) bool { return a.Key == name })
 }
 
 func attribute(n *html.Node, name string) string {

@@ -8,6 +8,12 @@ import (
 	"github.com/starling-mail/starling/internal/status"
 )
 
+// certificatesPage is the content of the page about certificates.
+type certificatesPage struct {
+	Rows    []certificateRow
+	Lacking []string // nodes
+}
+
 // A certificateRow is a certificate with the nodes that use it.
 type certificateRow struct {
 	Certificate
@@ -35,11 +41,11 @@ func certificatesOf(nodes []Node, warning time.Duration) (rows []certificateRow)
 }
 
 func (v *visit) certificates() error {
-	nodes, _, err := v.o.Nodes(v.r.Context())
+	nodes, lacking, err := v.askNodes()
 	if err != nil {
 		return err
 	}
-	return v.show("certificates", "Certificates", certificatesOf(nodes, v.o.ExpiryWarning))
+	return v.show("certificates", "Certificates", certificatesPage{certificatesOf(nodes, v.o.ExpiryWarning), lacking})
 }
 
 // facts converts the certificate. warning applies if the node has told none.

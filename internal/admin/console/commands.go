@@ -11,14 +11,15 @@ import (
 type commandsPage struct {
 	Slow     []SlowCommand
 	Commands []commandRow
+	Lacking  []string // nodes
 }
 
 func (v *visit) commands() error {
-	nodes, _, err := v.o.Nodes(v.r.Context())
+	nodes, lacking, err := v.askNodes()
 	if err != nil {
 		return err
 	}
-	return v.show("commands", "Commands", commandsPage{slowest(nodes), commandRows(nodes)})
+	return v.show("commands", "Commands", commandsPage{slowest(nodes), commandRows(nodes), lacking})
 }
 
 // A commandRow has the durations of one command on all nodes.

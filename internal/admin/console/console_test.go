@@ -53,7 +53,7 @@ func (c *clients) Connections(_ context.Context, which admin.Selection, report f
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	for _, one := range c.list {
-		if which.User == "" || which.User == one.User {
+		if (which.User == "" || which.User == one.User) && (which.LoginID == "" || which.LoginID == one.LoginID) {
 			report(one)
 		}
 	}
@@ -144,6 +144,7 @@ func newSiteOn(t *testing.T, store mailstore.Store, change func(*Options)) *site
 	o := Options{
 		Admin:      service,
 		Mail:       service,
+		Hasher:     hasher,
 		Login:      auth.New(auth.Options{Users: s.store, Names: names, Hasher: hasher, Cache: auth.CacheOptions{Life: -1}, Throttle: auth.ThrottleOptions{Disabled: true}}).Login,
 		Nodes:      func(context.Context) ([]Node, []string, error) { return exampleNodes(), []string{"n3"}, nil },
 		AdminsFrom: []netip.Prefix{netip.MustParsePrefix("192.168.0.0/16")},

@@ -17,8 +17,8 @@ import (
 type deletedPage struct {
 	User, Search string
 	Folders      []deletedFolder
-	Messages     []foundMessage
-	Total        int
+	Existing     []deletedFolder // mailboxes that still exist, with the number of their deleted messages
+	foundMail
 }
 
 // A deletedFolder is a deleted mailbox, with the deleted mailboxes below it.
@@ -51,20 +51,24 @@ func foldersOf(kept []mailstore.Info) (list []deletedFolder) {
 // owner returns the user whose deleted mail the page is about. Only administrators can name
 // somebody else.
 func (v *visit) owner() string {
-	if name := v.r.FormValue("name"); name != "" && v.admin {
+	if name := v.query("name"); name != "" && v.admin {
 		return name
 	}
 	return v.user.Name
 }
 
-func (v *visit) deleted() error {
-	page := deletedPage{User: v.owner(), Search: strings.TrimSpace(v.r.FormValue("search"))}
-	keys := "ALL"
-	if page.Search != "" {
-		keys = searchKeys(page.Search)
+// deletedKeys returns the keys of SEARCH for the page's search.
+func (v *visit) deletedKeys() string {
+	if v.query("search") == "" {
+		return "ALL"
 	}
+	return searchKeys(v.query("search"))
+}
+
+func (v *visit) deleted() error {
+	page := deletedPage{User: v.owner(), Search: v.query("search")}
 	var err error
-	page.Messages, page.Total, err = v.find(admin.MailWork{Do: admin.MailRestore, DryRun: true, User: page.User, Keys: keys})
+	page.foundMail, err = v.find(admin.MailWork{Do: admin.MailRestore, DryRun: true, User: page.User, Keys: v.deletedKeys()})
 	if err != nil {
 		return err
 	}
@@ -78,12 +82,18 @@ func (v *visit) deleted() error {
 			return err
 		}
 		page.Folders = foldersOf(kept)
+		for _, box := range kept {
+			messages := page.byBox[box.ID.String()]
+			if box.Deleted.IsZero() && messages > 0 {
+				page.Existing = append(page.Existing, deletedFolder{Info: box, Messages: messages})
+			}
+		}
 	}
 	return v.show("deleted", "Deleted mail", page)
 }
 
-// restore restores the chosen messages or a folder. It needs no confirmation, because the user can
-// delete them again.
+// restore restores the chosen messages, those of a folder, or all that a search finds. It needs no
+// confirmation, because the user can delete them again.
 func (v *visit) restore() error {
 	user := v.owner()
 	keys := make(map[string]string) // by mailbox
@@ -102,9 +112,13 @@ func (v *visit) restore() error {
 	for _, box := range v.r.PostForm["folder"] {
 		keys[box] = "ALL"
 	}
+	if v.field("all") != "" {
+		keys = map[string]string{"": v.deletedKeys()} // in all mailboxes
+	}
 	back := "/deleted?" + url.Values{"name": {user}}.Encode()
 	if len(keys) == 0 {
-		return v.backWithError(back, "Please choose at least one message.")
+		v.refuseForm("restore", refuse(mailbox.Cannot, "please choose at least one message"))
+		return v.deleted()
 	}
 	restored := 0
 	var into []string // names of mailboxes

@@ -3,7 +3,7 @@
 //
 // The pages are HTML made by html/template and work without JavaScript. A small script updates the
 // live parts of a page. The log records all changes, and those that could do harm need a
-// confirmation.
+// confirmation. A form that the browser sends twice changes nothing the second time.
 //
 // The console uses the operations of package admin, and has no further access to the store.
 //

@@ -1,45 +1,85 @@
 package console
 
 import (
+	"slices"
+	"strings"
+
 	"github.com/starling-mail/starling/internal/admin"
 	"github.com/starling-mail/starling/mailbox"
 )
 
 // eventsPage is the content of the page about the receivers of events.
 type eventsPage struct {
-	Groups []admin.EventGroup
-	Dead   []admin.DeadEvent
-	More   int64 // dead letters that are not on the page
+	admin.Events
+	More int64 // dead letters that are not on the page
 }
 
-// maxRows is the largest number of connections, messages or dead letters on a page.
+// maxRows is the largest number of connections or messages on a page, and of each node's dead letters.
 const maxRows = 200
 
-// groups returns the durable groups, or none if the store does not support them.
-func (v *visit) groups() (list []admin.EventGroup, err error) {
-	err = admin.Each(v.r.Context(), v.o.Admin, admin.ListEventGroups{}, func(g admin.EventGroup) { list = append(list, g) })
-	if mailbox.KindOf(err) == mailbox.Cannot {
-		return nil, nil
-	}
-	return list, err
-}
-
 func (v *visit) events() error {
-	groups, err := v.groups()
+	events, err := v.o.Admin.AllEvents(v.r.Context(), maxRows)
 	if err != nil {
 		return err
 	}
-	page := eventsPage{Groups: groups}
-	for _, g := range page.Groups {
-		page.More += g.Dead
+	page := eventsPage{Events: events}
+	page.Unanswered = v.withMissing(events.Unanswered) // a stopped proxy keeps its events
+	for _, r := range events.Receivers {
+		page.More += r.Dead
 	}
-	if page.More > 0 {
-		collect := func(d admin.DeadEvent) { page.Dead = append(page.Dead, d) }
-		err := admin.Each(v.r.Context(), v.o.Admin, admin.ListDead{Limit: maxRows}, collect)
-		if err != nil {
-			return err
-		}
-		page.More = max(0, page.More-int64(len(page.Dead)))
-	}
+	page.More = max(0, page.More-int64(len(events.Dead)))
 	return v.show("events", "Webhooks", page)
+}
+
+// NodeOf returns the node that has a receiver's events or, for a shared store, handles them.
+func (eventsPage) NodeOf(r admin.Receiver) string {
+	if r.Home != "" {
+		return r.Home
+	}
+	node, _, _ := strings.Cut(r.Node, "/") // the instance of the program follows
+	return node
+}
+
+// HasHomes reports whether some events belong to one node of a cluster.
+func (p eventsPage) HasHomes() bool {
+	return slices.ContainsFunc(p.Receivers, func(r admin.Receiver) bool { return r.Home != "" })
+}
+
+// changeEvents changes the receiver or the dead letters in the row of the form.
+func (v *visit) changeEvents(do string) (int, error) {
+	c := admin.EventChange{Do: do, Home: v.field("node"), Shard: v.field("shard")}
+	c.ID = v.field("id")
+	c.Group = v.field("group")
+	if c.Group == "" {
+		return 0, refuse(mailbox.Cannot, "the form names no receiver")
+	}
+	return v.o.Admin.ChangeEvents(v.r.Context(), c)
+}
+
+// changeDead is changeEvents for dead letters.
+func (v *visit) changeDead(do string) (int, error) {
+	changed, err := v.changeEvents(do)
+	if err == nil && changed == 0 {
+		return 0, doneAlready("These events are no longer among the dead letters.")
+	}
+	return changed, err
+}
+
+// eventPlace returns words such as " on node n2" for the row of the form, or "".
+func (v *visit) eventPlace() string {
+	switch {
+	case v.field("node") != "":
+		return " on node " + v.field("node")
+	case v.field("shard") != "":
+		return " in " + v.field("shard")
+	}
+	return ""
+}
+
+func deadSubject(v *visit) (string, error) {
+	letters := "all dead letters"
+	if id := v.field("id"); id != "" {
+		letters = "dead letter " + id
+	}
+	return letters + " of " + v.field("group") + v.eventPlace(), nil
 }

@@ -24,6 +24,22 @@ type Node struct {
 	Status       *status.Report `json:"status,omitempty"` // nil from nodes of 0.4.0 and before
 }
 
+// askNodes returns the nodes that answer, and the names of all others.
+func (v *visit) askNodes() (nodes []Node, lacking []string, err error) {
+	nodes, unanswered, err := v.o.Nodes(v.r.Context())
+	return nodes, v.withMissing(unanswered), err
+}
+
+// withMissing adds the missing nodes to the names of those that did not answer.
+func (v *visit) withMissing(unanswered []string) []string {
+	if v.o.Missing == nil {
+		return unanswered
+	}
+	all := slices.Concat(unanswered, v.o.Missing())
+	slices.Sort(all)
+	return slices.Compact(all)
+}
+
 // A Peer is another node, as one node sees it.
 type Peer struct {
 	Name      string        `json:"name"`

@@ -17,7 +17,8 @@ type overviewPage struct {
 	Backends []backendRow
 	Activity *status.Activity // nil without Options.Activity
 	Nodes    []Node
-	Silent   []string // names of the nodes that do not answer
+	Silent   []string // names of the members that do not answer
+	Lacking  []string // these, and the missing nodes
 	Edges    [][]edge // the links between all pairs of nodes
 	Users    int64    // local ones; negative: the store does not tell
 }
@@ -54,10 +55,11 @@ func (v *visit) overview() error {
 		return err
 	}
 	page := overviewPage{
-		Status: Summarize(nodes, unanswered, v.o.ExpiryWarning),
-		Nodes:  nodes,
-		Silent: unanswered,
-		Edges:  edges(nodes),
+		Status:  Summarize(nodes, unanswered, v.o.ExpiryWarning),
+		Nodes:   nodes,
+		Silent:  unanswered,
+		Lacking: v.withMissing(unanswered),
+		Edges:   edges(nodes),
 	}
 	page.Activity = v.activity(nodes)
 	page.Backends = backendRows(page.Status.Backends)
@@ -160,6 +162,9 @@ func problemPage(p status.Problem) string { return problemPages[p.Kind] }
 const manualURL = "https://github.com/starling-mail/starling/blob/main/"
 
 func manualPage(p status.Problem) string { return manualURL + p.Docs }
+
+// IsSilent reports whether a node in Lacking is a member.
+func (p overviewPage) IsSilent(node string) bool { return slices.Contains(p.Silent, node) }
 
 // HasProblems reports whether a node has reported any problem.
 func (p overviewPage) HasProblems(node string) bool {

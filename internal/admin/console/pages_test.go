@@ -33,7 +33,7 @@ func TestPages(t *testing.T) {
 		"/connections":                       {"3 connections", ada, root, "TLS 1.3"},
 		"/connections?user=" + root:          {"1 connection", root},
 		"/commands":                          {"SEARCH 2.3 s " + ada, "<i>Big</i>", "FETCH 8 2 (25.0 %) ≤ 2.5 ms > 30 s"},
-		"/events":                            {"webhook:crm running", "messages", "<b>status 500</b>", "8 attempts"},
+		"/events":                            {"webhook:crm n1 running", "messages", "<b>status 500</b>", "8 attempts"},
 		"/certificates":                      {"/etc/tls.crt", "expires in 10 days", "n1, n2"},
 		"/account":                           {"You have no app passwords yet.", "Change my password"},
 	} {
@@ -46,7 +46,7 @@ func TestPages(t *testing.T) {
 		b.checkForms()
 	}
 	b.get("/nowhere").has(http.StatusNotFound).sees("There is no such page.")
-	b.get("/user?name=nobody").has(http.StatusNotFound)
+	b.get("/user?name=nobody").has(http.StatusOK).sees("No name has")
 	b.get("/mail?name=nobody").has(http.StatusNotFound)
 	if !strings.Contains(s.log.String(), `"remote":"192.168.1.9","by":"root@example.org","command":"mail search SINCE `) {
 		t.Errorf("the log has no line about the mail that was shown:\n%s", s.log)

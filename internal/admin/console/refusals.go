@@ -11,12 +11,12 @@ import (
 // maxRefusals is the largest number of refused logins on a page.
 const maxRefusals = 20
 
-// refusals returns the latest refused logins with certain names.
-func (v *visit) refusals(with func(name string) bool) ([]auth.Refusal, error) {
-	list, _, err := v.o.Admin.Refusals(v.r.Context())
+// refusals returns the latest refused logins with certain names, and the nodes that did not answer.
+func (v *visit) refusals(with func(name string) bool) ([]auth.Refusal, []string, error) {
+	list, unanswered, err := v.o.Admin.Refusals(v.r.Context())
 	list = slices.DeleteFunc(list, func(r auth.Refusal) bool { return !with(r.User) })
 	slices.SortFunc(list, func(a, b auth.Refusal) int { return b.Last.Compare(a.Last) })
-	return list[:min(len(list), maxRefusals)], err
+	return list[:min(len(list), maxRefusals)], unanswered, err
 }
 
 // lockouts returns the present delays of a user's logins, as sentences.

@@ -31,9 +31,12 @@ type view struct {
 	// Local says that there are users with mail in a store.
 	Local  bool
 	Token  string // for forms
-	Form   string // identifies a form that generates a password
+	Form   string // identifies the forms of this page, see Server.once
 	Notice notice
 	Data   any
+	Now    time.Time
+
+	refused refusedForm
 }
 
 // parsePages returns a template for each file in the directory pages. Each of them contains
@@ -99,6 +102,8 @@ var functions = template.FuncMap{
 	"details":   problemPage,
 	"manual":    manualPage,
 	"change":    changeName,
+	"allowed":   allowedProtocols,
+	"seconds":   func(n float64) string { return ago(time.Duration(n * float64(time.Second))) },
 	"enumerate": display.Enumerate,
 	"since":     func(t time.Time) string { return ago(time.Since(t)) },
 	"join":      func(list []string) string { return strings.Join(list, ", ") },

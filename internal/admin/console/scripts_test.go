@@ -28,6 +28,9 @@ func addBob(t *testing.T, change func(*Options)) *browser {
 }
 
 func actOn(b *browser, action, user string, fields ...string) *browser {
+	if action == "restore user" {
+		return b.get("/users?search=" + user).press("Restore").press("Restore the user")
+	}
 	fields = append(fields, "do", action, "user", user, "sure", "yes")
 	return b.get("/user?name="+ada).press("Add alias", fields...)
 }

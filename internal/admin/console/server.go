@@ -12,13 +12,14 @@ import (
 
 	"github.com/starling-mail/starling/internal/admin"
 	"github.com/starling-mail/starling/internal/admin/sievescripts"
+	"github.com/starling-mail/starling/internal/auth"
 	"github.com/starling-mail/starling/internal/frontend/autoconfig"
 	"github.com/starling-mail/starling/internal/status"
 	"github.com/starling-mail/starling/mailbox"
 )
 
-// Options configure a Server. All fields except Operator, Revoked, Activity, Programs, AdminsFrom and
-// Proxies must be set.
+// Options configure a Server. All fields except Operator, Revoked, Missing, Activity, Scripts,
+// Programs, AdminsFrom and Proxies must be set.
 type Options struct {
 	// Admin administers the local users. Its Clients must be set.
 	Admin *admin.Service
@@ -30,6 +31,8 @@ type Options struct {
 	// Login verifies a name and a password as auth.Authenticator.Login does. The address is the
 	// client's.
 	Login func(ctx context.Context, remote netip.Addr, user, password string) (mailbox.User, error)
+	// Hasher tells whether a generated password is still valid.
+	Hasher *auth.Hasher
 	// Revoked, if set, is called for each request of a user. It reports whether something outside of
 	// the store has made the login invalid. source is zero unless a login source has verified the
 	// login, and samePassword compares the present digest of that source with the one at the login.
@@ -38,10 +41,14 @@ type Options struct {
 	// Nodes asks all nodes for their state. It also returns the names of the nodes that did not
 	// answer.
 	Nodes func(ctx context.Context) (nodes []Node, unanswered []string, err error)
+	// Missing, if set, returns the nodes that belong to the cluster, but cannot be asked.
+	Missing func() []string
 	// Activity, if set, asks these nodes for the latest changes of mailboxes.
 	Activity func(ctx context.Context, nodes []string) status.Activity
 	// Scripts, if set, returns this node's directory of Sieve scripts, or nil.
 	Scripts func() *sievescripts.Dir
+	// OtherRecipients says that a login source or a backend may know addresses that the store lacks.
+	OtherRecipients bool
 
 	// Programs are the settings of mail programs, which users see on their page. They are not shown if
 	// IMAP has no host.
@@ -75,6 +82,7 @@ type Server struct {
 	handler http.Handler
 
 	userCount userCount
+	answers   answers
 }
 
 // New returns a Server.
@@ -129,10 +137,10 @@ func (s *Server) routes() http.Handler {
 		"GET /deleted":       (*visit).deleted,
 		"POST /restore":      (*visit).restore,
 	} {
-		mux.Handle(pattern, s.page(ownAccount(serve)))
+		mux.Handle(pattern, s.once(s.page(ownAccount(serve))))
 	}
 	mux.Handle("POST /logout", s.page((*visit).logout))
-	mux.Handle("POST /do", s.page((*visit).do))
+	mux.Handle("POST /do", s.once(s.page((*visit).do)))
 	mux.Handle("/", s.page((*visit).missing))
 	for pattern, serve := range map[string]func(*visit) error{
 		"GET /{$}":          (*visit).overview,
@@ -140,6 +148,7 @@ func (s *Server) routes() http.Handler {
 		"GET /commands":     (*visit).commands,
 		"GET /users":        (*visit).users,
 		"GET /user":         (*visit).oneUser,
+		"GET /new-password": (*visit).generatedPassword,
 		"GET /mail":         (*visit).mail,
 		"GET /events":       (*visit).events,
 		"GET /servers":      (*visit).servers,

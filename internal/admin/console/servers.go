@@ -1,10 +1,17 @@
 package console
 
 import (
+	"errors"
 	"fmt"
+	"slices"
 	"strings"
 
+	"golang.org/x/sync/errgroup"
+
 	"github.com/starling-mail/starling/internal/admin"
+	"github.com/starling-mail/starling/internal/auth/source"
+	"github.com/starling-mail/starling/internal/proxy/director"
+	"github.com/starling-mail/starling/internal/status"
 	"github.com/starling-mail/starling/mailbox"
 )
 
@@ -25,27 +32,51 @@ type serverRow struct {
 }
 
 func (v *visit) servers() error {
-	page := serversPage{Search: strings.TrimSpace(v.r.FormValue("user"))}
-	var err error
-	if page.Servers, err = do(v, admin.ListServers{}); err != nil {
+	page := serversPage{Search: v.query("user")}
+	var summary status.Summary
+	var lookupErr error
+	var asks errgroup.Group // together, because each waits for nodes that do not answer
+	asks.Go(func() (err error) {
+		page.Servers, err = do(v, admin.ListServers{})
+		return err
+	})
+	asks.Go(func() error {
+		nodes, unanswered, err := v.o.Nodes(v.r.Context())
+		summary = Summarize(nodes, unanswered, v.o.ExpiryWarning)
+		return err
+	})
+	if page.Search != "" && !v.live {
+		page.Found, lookupErr = v.serverOf(page.Search)
+	}
+	if err := asks.Wait(); err != nil {
 		return err
 	}
-	nodes, unanswered, err := v.o.Nodes(v.r.Context())
-	if err != nil {
-		return err
+	if lookupErr != nil {
+		v.refuseForm("search", fieldError{lookupErr, "user"})
 	}
-	summary := Summarize(nodes, unanswered, v.o.ExpiryWarning)
 	page.Rows = serverRows(page.Servers.Servers, backendRows(summary.Backends))
 	page.Silent = strings.Join(page.Unanswered, ", ")
 	page.Missing = strings.Join(page.Servers.Missing, ", ")
-	if page.Search != "" {
-		found, err := do(v, admin.ServerOf{User: page.Search})
-		if err != nil {
-			return err
-		}
-		page.Found = &found
-	}
 	return v.show("servers", "Backends", page)
+}
+
+// serverOf returns the server of a user, or an error that tells why there is none.
+func (v *visit) serverOf(user string) (*admin.UserServer, error) {
+	found, err := do(v, admin.ServerOf{User: user})
+	switch {
+	case errors.Is(err, director.ErrNoServer):
+		return nil, refuse(mailbox.Unavailable, "no backend of the user's pool is in use, so the user cannot log in")
+	case errors.Is(err, source.ErrNoLookup):
+		return nil, refuse(mailbox.Cannot, "a lookup chooses the user's backend at each login, since it needs the password")
+	case err != nil:
+		return nil, err
+	case found.Upstream != "":
+		return &found, nil
+	}
+	if _, err := v.o.Admin.Store.User(v.r.Context(), found.User); mailbox.KindOf(err) == mailbox.NonExistent {
+		return nil, refuse(mailbox.NonExistent, "the store has no such user, and no [[upstream]] serves this name")
+	}
+	return &found, nil
 }
 
 // serverRows joins the servers with their rows of the overview.
@@ -66,11 +97,7 @@ func serverRows(servers []admin.UpstreamServer, overview []backendRow) []serverR
 		if isOtherPort[name] {
 			continue
 		}
-		row, found := byName[name]
-		if found {
-			server.Users = row.Users // there, a user with clients on several nodes counts once
-		}
-		rows = append(rows, serverRow{UpstreamServer: server, Overview: row})
+		rows = append(rows, serverRow{UpstreamServer: server, Overview: byName[name]})
 	}
 	for _, row := range overview {
 		if !listed[row.Name] { // a server without IMAP, such as one for submission
@@ -106,7 +133,7 @@ func (v *visit) setServer(state, done string) (string, error) {
 			return "", err
 		}
 	}
-	d, err := do(v, admin.ChangeServer{Server: v.field("server"), State: &state})
+	d, err := do(v, admin.ChangeServer{Server: v.field("server"), State: &state, UnlessLast: v.field("last") == ""})
 	if d.Warning != "" {
 		done += " " + d.Warning
 	}
@@ -129,4 +156,39 @@ func unreached(d admin.Decided) string {
 		return ""
 	}
 	return " These nodes will apply the change when they reconnect: " + strings.Join(d.Unanswered, ", ") + "."
+}
+
+// withdrawalDetails describes the effect of draining the server in the form, or of taking it down. For the
+// last working server it adds the field "last" to the question, without which the change is refused.
+func (v *visit) withdrawalDetails(usual string) (string, error) {
+	list, err := do(v, admin.ListServers{})
+	if err != nil {
+		return "", err
+	}
+	name := v.field("server")
+	pool, address, _ := strings.Cut(name, "/")
+	inPool := slices.DeleteFunc(list.Servers, func(s admin.UpstreamServer) bool { return s.Upstream != pool })
+	isLast := slices.ContainsFunc(inPool, func(s admin.UpstreamServer) bool { return s.Address == address && s.Last })
+	noneInUse := !slices.ContainsFunc(inPool, func(s admin.UpstreamServer) bool { return s.State == "up" }) // it is draining
+	if !isLast && !noneInUse {
+		v.r.PostForm.Del("last")
+		return usual, nil
+	}
+	v.r.PostForm.Set("last", "yes")
+	return "This is the last working backend of the pool " + pool + ". Everybody who uses this pool will be disconnected, " +
+		"and cannot log in until you put a backend into use again.", nil
+}
+
+// withdrawServer drains the server in the form, or takes it down.
+func (v *visit) withdrawServer(command, state, done string) error {
+	isLast := v.field("last") != ""
+	if isLast {
+		done += " The users of its pool cannot log in until you put a backend into use again."
+	}
+	text, err := v.setServer(state, done)
+	v.audit(command, "", err)
+	if err != nil {
+		return err
+	}
+	return v.back(v.origin(), notice{Text: text, Wrong: isLast})
 }

@@ -7,6 +7,7 @@ import (
 
 	"github.com/starling-mail/starling/internal/admin"
 	"github.com/starling-mail/starling/internal/status"
+	"github.com/starling-mail/starling/mailbox"
 )
 
 // A fakePool has two equal servers, and one user.
@@ -32,6 +33,9 @@ func (p *fakePool) Move(_ context.Context, _, to string) (admin.Decided, error) 
 func (p *fakePool) Change(_ context.Context, c admin.ChangeServer) (admin.Decided, error) {
 	for i := range p.servers {
 		if s := &p.servers[i]; s.Upstream+"/"+s.Address == c.Server {
+			if s.Last && c.UnlessLast && *c.State != "up" {
+				return admin.Decided{}, refuse(mailbox.InUse, "it is the last server")
+			}
 			s.State = *c.State
 		}
 	}
@@ -54,13 +58,15 @@ func TestServers(t *testing.T) {
 	b.press("Drain").sees("Drain the backend pool/a:993?").press("Drain").sees("The backend is being drained.", "draining")
 	b.press("Use again").press("Use it again").sees("The backend is in use. These nodes will apply the change when they reconnect: n3.")
 	b.press("Take out of use").press("Take it out of use").sees("The backend is out of use.", "down")
-	b.get("/servers?user="+ada).sees("ada@example.org is logged in, or was a moment ago, on pool/a:993").press("Move", "server", "pool/b:993").press("Move the user").
+	b.get("/servers?user="+ada).sees("ada@example.org is logged in, or was a moment ago, on pool/a:993").press("Move", "server", "pool/b:993").sees("Move "+ada+" to pool/b:993?").press("Move the user").
 		sees("The user is moved.", "because an administrator has chosen pool/b:993")
 	b.checkForms()
 	s.logs(t, root, "upstream move", ada)
 }
 
-func TestBothPagesCountUsersOnce(t *testing.T) {
+// TestEachPageCountsAsItsCommand: the overview has the IMAP users of "imapd status", and the page about
+// backends all users of "imapd upstream list".
+func TestEachPageCountsAsItsCommand(t *testing.T) {
 	report := status.Report{Backends: []status.Backend{{Name: "pool/a:993", State: "ok", Users: 2, Names: []string{"ada", "bob"}}}}
 	s := newSite(t, func(o *Options) {
 		o.Admin.Director = &fakePool{servers: []admin.UpstreamServer{{Upstream: "pool", Address: "a:993", State: "up", Users: 4}}}
@@ -70,7 +76,7 @@ func TestBothPagesCountUsersOnce(t *testing.T) {
 	})
 	b := newBrowser(t, s).logIn(root, rootPassword)
 	b.get("/").sees("pool/a:993 – ok 2")
-	b.get("/servers").sees("pool/a:993 – ok – 2")
+	b.get("/servers").sees("pool/a:993 – ok – 4")
 }
 
 func TestBothPagesHaveOneRowForEachServer(t *testing.T) {
@@ -103,4 +109,19 @@ func TestBothPagesHaveOneRowForEachServer(t *testing.T) {
 		b.sees("pool/b:993 imap ok", "pool/b:1993 imap ok")
 		b.misses("a:24", "a:995")
 	}
+}
+
+func TestLastServer(t *testing.T) {
+	const warning = "Everybody who uses this pool will be disconnected"
+	pool := &fakePool{servers: []admin.UpstreamServer{
+		{Upstream: "pool", Address: "a:993", Pool: true, State: "up"},
+		{Upstream: "pool", Address: "b:993", Pool: true, State: "draining", Failing: []string{"n2"}},
+	}}
+	b := newBrowser(t, newSite(t, func(o *Options) { o.Admin.Director = pool })).logIn(root, rootPassword).get("/servers")
+	b.sees("draining unreachable from n2").press("Drain").misses(warning)
+	pool.servers[0].Last = true // after the question
+	b.press("Drain").sees("It is the last server.", "pool/a:993 – ok")
+	b.press("Drain").sees(warning).press("Drain").find(`notice wrong[^>]*>[^<]*cannot log in`)
+	pool.servers[0].Last = false
+	b.press("Take out of use").sees("pool/a:993", warning).press("Take it out of use").sees("pool/a:993 – down")
 }

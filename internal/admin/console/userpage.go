@@ -1,6 +1,7 @@
 package console
 
 import (
+	"net/http"
 	"net/url"
 	"slices"
 	"strings"
@@ -34,8 +35,34 @@ func (p userPage) Since(t time.Time) time.Duration { return p.Connections.Now.Su
 // userPath returns the path of the page about a user.
 func userPath(name string) string { return "/user?" + url.Values{"name": {name}}.Encode() }
 
-func (v *visit) oneUser() error {
-	name := v.r.FormValue("name")
+func (v *visit) oneUser() error { return v.showUser(v.query("name")) }
+
+// userOfForm shows the page of the user whom an action concerns.
+func (v *visit) userOfForm() error { return v.showUser(v.field("user")) }
+
+// searchUsers sends the browser to the users whose names contain a text.
+func (v *visit) searchUsers(text string) error {
+	http.Redirect(v.w, v.r, "/users?"+url.Values{"search": {text}}.Encode(), http.StatusSeeOther)
+	return nil
+}
+
+// Unconfirmed reports whether nothing shows that the backend has this user. Starling routes any name that
+// matches a pattern.
+func (p userPage) Unconfirmed() bool {
+	r := &p.Report
+	return !p.Local && r.Backend.Upstream != "" && len(r.Connections) == 0 && len(r.ServerConnections) == 0
+}
+
+// LocalPart returns the user's name without the domain.
+func (p userPage) LocalPart() string {
+	local, _, _ := strings.Cut(p.Report.User, "@")
+	return local
+}
+
+func (v *visit) showUser(name string) error {
+	if _, err := v.o.Admin.Names.Normalize(name); err != nil {
+		return v.searchUsers(name)
+	}
 	var page userPage
 	if err := v.addLocalUser(&page, name); err != nil {
 		return err
@@ -55,7 +82,7 @@ func (v *visit) oneUser() error {
 	}
 	report := page.Report
 	if !page.Local && report.Backend.Upstream == "" && len(report.Refusals) == 0 {
-		return refuse(mailbox.NonExistent, "this server has no such user, and no [[upstream]] serves this name")
+		return v.searchUsers(name)
 	}
 
 	page.Problems = slices.Concat(page.loginProblems(), lockouts)

@@ -78,8 +78,9 @@ func TestPageOfUpstreamUser(t *testing.T) {
 
 			b.get("/users?search=EVE").sees("Users of backends", "1 user with a client", eve)
 			b.get("/users?search=away@upstream.example").sees("open the page of away@upstream.example").misses(eve)
+			b.get(userPath(eve)).misses("may not exist")
 			b.get("/connections?user="+eve).sees("does not read", "has sent 7 bad commands", "More about "+eve)
-			b.get("/user?name=nobody@example.org").sees("This server has no such user")
+			b.get("/user?name=nobody@example.org").sees("Nobody is connected under this exact name")
 		})
 	}
 }
@@ -89,4 +90,16 @@ func TestPageOfLocalUser(t *testing.T) {
 	b := newBrowser(t, newSite(t, nil)).logIn(root, rootPassword).get("/user?name=lovelace@example.org")
 	b.sees(ada, "2 connections", "Last refusals", "Quota").misses("Watched mailboxes").misses("Connections to the backend")
 	b.get("/users").misses("Users of backends")
+}
+
+// anyName is a backend whose patterns match every name.
+type anyName struct{ *clients }
+
+func (anyName) ReportUser(_ context.Context, user string, _ []string) (admin.UserReport, error) {
+	return admin.UserReport{User: user, Backend: admin.Backend{Upstream: "pool"}}, nil
+}
+
+func TestPageOfMadeUpUser(t *testing.T) {
+	s := newSite(t, func(o *Options) { o.Admin.Clients = anyName{new(clients)} })
+	newBrowser(t, s).logIn(root, rootPassword).get(userPath("ev@upstream.example")).sees("This account may not exist.")
 }

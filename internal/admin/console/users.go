@@ -2,12 +2,12 @@ package console
 
 import (
 	"cmp"
-	"fmt"
+	"net/http"
+	"net/url"
 	"slices"
 	"strconv"
 	"strings"
 	"sync"
-	"time"
 
 	"golang.org/x/sync/errgroup"
 
@@ -21,19 +21,19 @@ const usersPerPage = 50
 
 // usersPage is the content of the list of users.
 type usersPage struct {
-	Search   string
-	Sort     string // "", "storage" or "login"
-	Users    []userRow
-	Found    int
-	Page     int // from 1
-	Pages    int
-	Previous int // number of the previous page; 0: none
-	Next     int
-	Removed  []admin.RemovedUser // who can be restored
-	User     string              // the fields for a new user, after an error
-	Aliases  string
-	Refusals []auth.Refusal // with the name that was searched, which may be misspelled
-	Upstream *upstreamUsers // nil without backends
+	Search     string
+	Sort       string // "", "storage" or "login"
+	Users      []userRow
+	Found      int
+	Page       int // from 1
+	Pages      int
+	Previous   int // number of the previous page; 0: none
+	Next       int
+	Removed    []admin.RemovedUser // who can be restored
+	New        url.Values          // the fields for a new user, after an error or a cancelled question
+	Unanswered []string            // nodes whose Refusals are missing
+	Refusals   []auth.Refusal      // with the name that was searched, which may be misspelled
+	Upstream   *upstreamUsers      // nil without backends
 }
 
 // A userRow is a user with the quota.
@@ -52,13 +52,14 @@ func (v *visit) users() error {
 		return err
 	}
 	page := usersPage{
-		Search:  strings.TrimSpace(v.r.FormValue("search")),
-		Sort:    v.r.FormValue("sort"),
-		User:    v.r.FormValue("user"),
-		Aliases: v.r.FormValue("aliases"),
+		Search: v.query("search"),
+		Sort:   v.query("sort"),
+		New:    v.r.URL.Query(),
 	}
-	text := strings.ToLower(page.Search)
-	has := func(name string) bool { return strings.Contains(strings.ToLower(name), text) }
+	if v.r.Method == http.MethodPost {
+		page.New = v.r.PostForm
+	}
+	has := nameSearch(page.Search)
 	page.Upstream, err = v.findUpstreamUsers(page.Search, has, all)
 	if err != nil {
 		return err
@@ -93,18 +94,22 @@ func (v *visit) users() error {
 		page.Users = append(page.Users, userRow{u, q})
 	}
 	if page.Search != "" {
-		page.Refusals, err = v.refusals(has)
+		page.Refusals, page.Unanswered, err = v.refusals(has)
 		if err != nil {
 			return err
 		}
-	} else if v.o.Operator == nil {
-		page.Removed, err = do(v, admin.ListRemoved{})
-		if err != nil && mailbox.KindOf(err) != mailbox.Cannot { // this kind of store keeps none
-			return err
-		}
-		page.Removed = slices.DeleteFunc(page.Removed, func(u admin.RemovedUser) bool { return u.Until.Before(time.Now()) })
+	}
+	page.Removed, err = v.removedUsers(has)
+	if err != nil {
+		return err
 	}
 	return v.show("users", "Users", page)
+}
+
+// nameSearch returns a function that reports whether a name contains a text, in any case.
+func nameSearch(text string) func(name string) bool {
+	text = strings.ToLower(text)
+	return func(name string) bool { return strings.Contains(strings.ToLower(name), text) }
 }
 
 // sortByStorage sorts users by the size of their mail, the largest first.
@@ -128,89 +133,6 @@ func (v *visit) sortByStorage(users []admin.User) error {
 	err := reads.Wait()
 	slices.SortStableFunc(users, func(a, b admin.User) int { return cmp.Compare(sizes[b.Account], sizes[a.Account]) })
 	return err
-}
-
-// mailDays is the age in days of the oldest mail that is shown without a search.
-const mailDays = 3
-
-// mailPage is the content of the page about a user's mail.
-type mailPage struct {
-	User, Search string
-	Days         int
-	Messages     []foundMessage
-	Total        int
-}
-
-type foundMessage struct {
-	admin.MailMessage
-	Mailbox string
-	BoxID   string
-}
-
-// mail shows the latest messages of a user, or finds messages.
-func (v *visit) mail() error {
-	page := mailPage{User: v.r.FormValue("name"), Search: strings.TrimSpace(v.r.FormValue("search")), Days: mailDays}
-	if page.User == "" {
-		return refuse(mailbox.NonExistent, "there is no such user")
-	}
-	keys := "SINCE " + time.Now().AddDate(0, 0, -mailDays).Format("02-Jan-2006")
-	if page.Search != "" {
-		keys = searchKeys(page.Search)
-	}
-	var err error
-	page.Messages, page.Total, err = v.find(admin.MailWork{Do: admin.MailSearch, User: page.User, Keys: keys})
-	if err != nil {
-		return err
-	}
-	return v.show("mail", "Mail of "+page.User, page)
-}
-
-// find returns the latest of the messages that w selects, and the number of all. Deleted messages
-// are sorted by the time of their deletion.
-func (v *visit) find(w admin.MailWork) (list []foundMessage, total int, err error) {
-	date := func(m foundMessage) time.Time {
-		if !m.Deleted.IsZero() {
-			return m.Deleted
-		}
-		return m.Received
-	}
-	var failed string
-	err = v.o.Mail.WorkOnMail(v.r.Context(), w, func(r admin.MailReport) {
-		if r.Error != "" {
-			failed = r.Error
-		}
-		total += len(r.Messages)
-		for _, m := range r.Messages {
-			if !v.admin && !strings.HasPrefix(m.DeletedBy, v.user.Name+" from ") {
-				m.DeletedBy, _, _ = strings.Cut(m.DeletedBy, " from ") // hide the address and the program of others
-			}
-			list = append(list, foundMessage{m, r.Mailbox, r.BoxID})
-		}
-		slices.SortStableFunc(list, func(a, b foundMessage) int { return date(b).Compare(date(a)) })
-		list = list[:min(len(list), maxRows)]
-	})
-	if err == nil && failed != "" {
-		err = &mailbox.Error{Kind: mailbox.Unavailable, Op: "find mail: " + failed}
-	}
-	if w.User != v.user.Name {
-		command := "mail " + w.Do + " "
-		if w.DryRun {
-			command += "--dry-run "
-		}
-		v.audit(command+w.Keys, w.User, err)
-	}
-	return list, total, err
-}
-
-// searchKeys returns the keys of SEARCH for messages with a text in an important header field.
-func searchKeys(text string) string {
-	text = quoted(text)
-	return fmt.Sprintf("OR FROM %s OR SUBJECT %s HEADER Message-ID %s", text, text, text)
-}
-
-// quoted returns a text as a quoted string of IMAP.
-func quoted(text string) string {
-	return `"` + strings.NewReplacer(`\`, `\\`, `"`, `\"`).Replace(text) + `"`
 }
 
 // audit logs a command of an administrator, or a change that users make to their own accounts.

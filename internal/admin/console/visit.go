@@ -6,6 +6,7 @@ import (
 	"maps"
 	"net/http"
 	"net/url"
+	"time"
 
 	"github.com/starling-mail/starling/internal/admin"
 	"github.com/starling-mail/starling/mailbox"
@@ -15,12 +16,13 @@ import (
 type visit struct {
 	*Server
 	login
-	w      http.ResponseWriter
-	r      *http.Request
-	client client
-	admin  bool   // the user may administer others, from this address
-	live   bool   // the script asks for new values; the user does nothing
-	notice notice // for a page that is sent without a redirect
+	w       http.ResponseWriter
+	r       *http.Request
+	client  client
+	admin   bool        // the user may administer others, from this address
+	live    bool        // the script asks for new values; the user does nothing
+	notice  notice      // for a page that is sent without a redirect
+	refused refusedForm // likewise
 }
 
 func (s *Server) visit(w http.ResponseWriter, r *http.Request, c client, n login) *visit {
@@ -176,8 +178,10 @@ func (v *visit) send(status int, page, title string, data any) error {
 		Form:    rand.Text(),
 		Notice:  v.notice,
 		Data:    data,
+		Now:     time.Now(),
+		refused: v.refused,
 	}
-	if stored := cookieOf(v.r, v.client, noticeCookie); stored != "" && !v.live {
+	if stored := cookieOf(v.r, v.client, noticeCookie); stored != "" && !v.live && v.notice.Text == "" {
 		setCookie(v.w, v.client, noticeCookie, "")
 		out.Notice = parseNotice(stored)
 	}

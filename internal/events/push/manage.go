@@ -10,6 +10,7 @@ import (
 	"slices"
 	"strings"
 	"time"
+	"unicode/utf8"
 
 	"github.com/emersion/go-imap/v2"
 
@@ -17,10 +18,12 @@ import (
 	"github.com/starling-mail/starling/mailbox"
 )
 
+// MaxName is the largest number of characters in the name of a device. Add shortens a longer name.
+const MaxName = 100
+
 const (
 	maxDevices = 20  // of one user
 	maxFolders = 100 // of one device
-	maxName    = 100 // bytes of a device's name
 	idLength   = 8   // IDs need to differ only among the devices of one user
 
 	// listTimeout limits the time that List waits for a source or a backend.
@@ -31,6 +34,25 @@ var errNoDevice = refuse(mailbox.NonExistent, "there is no such device")
 
 func refuse(kind mailbox.Kind, text string) error {
 	return &mailbox.Error{Kind: kind, Op: "device", Text: text}
+}
+
+// A FieldError is an error of Add that concerns one field of the Device.
+type FieldError struct {
+	Field string // server, topic, token, shows or folder
+	Err   error
+}
+
+func (e *FieldError) Error() string { return e.Err.Error() }
+
+func (e *FieldError) Unwrap() error { return e.Err }
+
+// clipName is clip for MaxName characters.
+func clipName(name string) string {
+	characters := []rune(clip(name, MaxName*utf8.UTFMax))
+	if len(characters) > MaxName {
+		return string(characters[:MaxName]) + "…"
+	}
+	return string(characters)
 }
 
 // List returns the devices of a user, without their secrets. It checks the user's account first, so
@@ -67,7 +89,7 @@ func (s *Service) Add(ctx context.Context, u mailbox.User, d Device) (Device, er
 	if d.Server == "" && len(servers) == 1 {
 		d.Server = servers[0]
 	}
-	d.Name = cmp.Or(clip(d.Name, maxName), d.Kind)
+	d.Name = cmp.Or(clipName(d.Name), d.Kind)
 	d.Shows = cmp.Or(d.Shows, showSubject)
 	d.resume()
 	d.Inbox = inboxID{}
@@ -84,7 +106,7 @@ func (s *Service) Add(ctx context.Context, u mailbox.User, d Device) (Device, er
 		d.Folders[i] = mailbox.CanonicalName(name)
 		info, err := s.checkFolder(ctx, &u, d.Folders[i])
 		if err != nil {
-			return Device{}, err
+			return Device{}, &FieldError{"folder", err}
 		}
 		if u.OnUpstream() && d.Folders[i] == mailbox.Inbox {
 			d.Inbox = inboxOf(info)
@@ -109,26 +131,27 @@ var (
 
 // validate checks a device for ntfy or Gotify. servers are the allowed ones of its kind.
 func validate(d *Device, servers []string) error {
-	var fault string
+	fault := func(field, text string) error { return &FieldError{field, refuse(mailbox.Cannot, text)} }
+	const gotifyNeeds = "Gotify needs the token of an application, and no topic"
 	switch {
 	case len(servers) == 0:
-		fault = "the configuration has no server of this kind in [push]"
+		return fault("server", "the configuration has no server of this kind in [push]")
 	case !slices.Contains(servers, d.Server):
-		fault = "the server must be " + strings.Join(servers, " or ")
+		return fault("server", "the server must be "+strings.Join(servers, " or "))
 	case d.Kind == Ntfy && !topicForm.MatchString(d.Topic):
-		fault = `ntfy needs a topic of at most 64 letters, digits, "-" and "_"`
-	case d.Kind == Gotify && (d.Token == "" || d.Topic != ""):
-		fault = "Gotify needs the token of an application, and no topic"
+		return fault("topic", `ntfy needs a topic of at most 64 letters, digits, "-" and "_"`)
+	case d.Kind == Gotify && d.Token == "":
+		return fault("token", gotifyNeeds)
+	case d.Kind == Gotify && d.Topic != "":
+		return fault("topic", gotifyNeeds)
 	case !tokenForm.MatchString(d.Token):
-		fault = "a token has at most 200 characters of ASCII, and no spaces"
+		return fault("token", "a token has at most 200 characters of ASCII, and no spaces")
 	case !slices.Contains(detailLevels, d.Shows):
-		fault = "a notice can show: " + strings.Join(detailLevels, ", ")
+		return fault("shows", "a notice can show: "+strings.Join(detailLevels, ", "))
 	case len(d.Folders) == 0:
-		fault = "choose at least one folder"
-	default:
-		return nil
+		return fault("folder", "choose at least one folder")
 	}
-	return refuse(mailbox.Cannot, fault)
+	return nil
 }
 
 // checkFolder returns a folder, or an error if new mail in it would never make a notice.
@@ -140,7 +163,7 @@ func (s *Service) checkFolder(ctx context.Context, u *mailbox.User, name string)
 	}
 	switch {
 	case mailbox.KindOf(err) == mailbox.NonExistent:
-		return info, refuse(mailbox.NonExistent, "there is no folder "+clip(name, maxName))
+		return info, refuse(mailbox.NonExistent, "there is no folder "+clipName(name))
 	case err != nil && u.OnUpstream():
 		return info, refuse(mailbox.Cannot, "the user's folder cannot be read on the backend: "+err.Error())
 	case err == nil && slices.Contains(info.SpecialUse, imap.MailboxAttrJunk):

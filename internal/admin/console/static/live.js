@@ -1,8 +1,14 @@
 'use strict';
-// Shows times in the time zone of the browser, and updates the element with the id "live" every two
+// Shows times in the time zone of the browser, and updates the element with the id "live" every few
 // seconds. Without this script, times are in UTC, and the values change when the page is reloaded.
 
-let pause = 2000; // ms
+// All times are in ms. A node waits five seconds for a silent one, and that must not outdate the page.
+const minPause = 2000;
+const maxPause = 4000;
+const answerLimit = 12_000;
+const maxAge = 13_000;
+
+let answered = Date.now(); // when the server last sent the page
 
 function showLocalTimes(root) {
   for (const time of root.querySelectorAll('time')) {
@@ -12,13 +18,14 @@ function showLocalTimes(root) {
   }
 }
 
-// inUse reports whether the focus of the keyboard or selected text is in an element. A new version of
-// the element would take both away.
-function inUse(element) {
+// inUse reports whether the reader would lose something by a new version of an element: the focus of the
+// keyboard, selected text, or the button under the pointer.
+function inUse(old, live) {
   const selection = getSelection();
-  const used = element.contains(document.activeElement) || !selection.isCollapsed && selection.containsNode(element, true);
-  element.classList.toggle('waiting', used);
-  return used;
+  const isSelected = !selection.isCollapsed && selection.containsNode(old, true);
+  const successors = live.querySelectorAll('form');
+  const isReplaced = (form, i) => form.querySelector('button:hover') && !form.isEqualNode(successors[i] ?? null);
+  return old.contains(document.activeElement) || isSelected || [...old.querySelectorAll('form')].some(isReplaced);
 }
 
 // keepUnfolded opens those parts of a new version that the reader has opened in the old one.
@@ -29,27 +36,49 @@ function keepUnfolded(old, live) {
 }
 
 async function update() {
+  const answer = await fetch(location.href, { headers: { 'X-Live': 'yes' }, signal: AbortSignal.timeout(answerLimit) });
+  if (answer.redirected) { // the login has ended
+    location.reload();
+    return;
+  }
+  const page = new DOMParser().parseFromString(await answer.text(), 'text/html');
+  const live = page.getElementById('live');
+  if (!live) throw new Error('the server has a problem');
+  answered = Date.now();
   const old = document.getElementById('live');
-  if (!document.hidden && !inUse(old)) {
+  showLocalTimes(live);
+  keepUnfolded(old, live);
+  if (inUse(old, live)) old.classList.add('waiting');
+  else old.replaceWith(live);
+}
+
+async function keepUpdating() {
+  let pause = minPause;
+  if (!document.hidden) {
+    const began = performance.now();
     try {
-      const began = performance.now();
-      const answer = await fetch(location.href, { headers: { 'X-Live': 'yes' } });
-      if (answer.redirected) { // the login has ended
-        location.reload();
-        return;
-      }
-      const page = new DOMParser().parseFromString(await answer.text(), 'text/html');
-      const live = page.getElementById('live');
-      if (!live) throw new Error('the server has a problem');
-      showLocalTimes(live);
-      keepUnfolded(old, live);
-      if (!inUse(old)) old.replaceWith(live);
-      pause = Math.max(2000, 10 * (performance.now() - began)); // so that a large cluster is not busy with this page
+      await update();
+      const spared = 10 * (performance.now() - began); // so that a large cluster is not busy with this page
+      pause = Math.min(Math.max(minPause, spared), maxPause);
+      showStale(false);
     } catch {
-      old.classList.add('stale');
+      showStale(true);
     }
   }
-  setTimeout(update, pause);
+  setTimeout(keepUpdating, pause);
+}
+
+function showStale(isStale) {
+  const banner = document.getElementById('stale');
+  const since = new Date(answered).toLocaleTimeString();
+  const text = isStale ? `This page is out of date: no answer from the server since ${since}.` : '';
+  if (banner.textContent !== text) banner.textContent = text; // screen readers announce each change
+  document.getElementById('live').classList.toggle('stale', isStale);
+}
+
+// A request to a node that hangs does not fail, so the age is checked by itself.
+function checkAge() {
+  if (Date.now() - answered > maxAge) showStale(true);
 }
 
 // After a click, a summary would keep the focus and so stop the updates. With the keyboard, detail is 0.
@@ -64,4 +93,7 @@ addEventListener('submit', (event) => { // a double click sends a form only once
 });
 
 showLocalTimes(document);
-if (document.getElementById('live')) setTimeout(update, pause);
+if (document.getElementById('live')) {
+  setTimeout(keepUpdating, minPause);
+  setInterval(checkAge, 500);
+}

@@ -1,0 +1,121 @@
+'use strict';
+// Does a help desk's work in the console of a node with a store, and checks the effect of each button.
+
+const assert = require('node:assert/strict');
+const { site, imapd, imap, logIn, press, sees, fits, main } = require('./common');
+
+const [node] = site.nodes;
+const root = 'root@example.org';
+const ann = 'ann@example.org';
+
+function addUser(name, ...flags) {
+  imapd(node, ['user', 'add', name, '--password-stdin', ...flags], `${site.password}\n`);
+}
+
+async function restoreTheRightAccount(page) {
+  addUser(ann);
+  imapd(node, ['user', 'aliases', ann, 'sales@example.org', 'info@example.org']);
+  imapd(node, ['user', 'aliases', root, '*@example.org']);
+  imapd(node, ['deliver', ann], 'Subject: old\n\nText.\n');
+  await page.goto(`/user?name=${ann}`);
+  await press(page, 'Remove the alias info@example.org');
+  await sees(page, /Mail for info@example.org then goes to root@example.org/);
+  await press(page, 'Remove the alias');
+  await press(page, 'Remove');
+  await sees(page, /Mail for ann@example.org and sales@example.org then goes to root@example.org/);
+  await press(page, 'Remove the user');
+
+  await page.getByLabel('Mail address').fill(ann);
+  await page.getByLabel('Aliases').fill(root);
+  await press(page, 'Add');
+  await page.locator('#aliases:focus').waitFor();
+  await fits(page, 'form-error');
+  await page.getByLabel('Aliases').fill('');
+  await press(page, 'Add');
+  await sees(page, /A removed user had this name: ann@example.org \(removed at .* with 1 message/);
+  await press(page, 'Add the user');
+  imapd(node, ['user', 'remove', ann]);
+  addUser('bob@example.org');
+  imapd(node, ['user', 'aliases', 'bob@example.org', 'sales@example.org']);
+
+  await page.goto('/users?search=ann');
+  await press(page, `Restore ${ann}`);
+  await fits(page, 'question');
+  await press(page, 'Restore the user');
+  await sees(page, /is restored.*Mail for sales@example.org still goes to bob@example.org/);
+  const client = await imap(node, ann, 'Phone');
+  assert.match(await client.ask('a STATUS INBOX (MESSAGES)', /STATUS/), /MESSAGES 1/);
+}
+
+function restoreByCommand() {
+  imapd(node, ['user', 'remove', 'bob@example.org']);
+  addUser('bob@example.org');
+  imapd(node, ['user', 'remove', 'bob@example.org']);
+  const first = JSON.parse(imapd(node, ['user', 'removed', '--json'])).find((user) => user.name === 'bob@example.org');
+  assert.match(imapd(node, ['user', 'restore', first.name, '--id', first.id]), /aliases: sales@example.org/);
+}
+
+async function revokeAppPassword(browser, page) {
+  const own = await logIn(browser, node, ann);
+  await own.getByLabel('Name of the device').fill('📱'.repeat(20) + 'W'.repeat(80));
+  await own.getByLabel('Allowed').selectOption('All of IMAP, but no sending');
+  await press(own, 'Create a password');
+  const device = await imap(node, ann, 'X'.repeat(200), await own.locator('code').innerText());
+  await device.ok(`CREATE ${'Y'.repeat(200)}`);
+  await device.ok('SELECT INBOX');
+  await device.ok(`MOVE 1 ${'Y'.repeat(200)}`);
+  await device.ok(`SELECT ${'Y'.repeat(200)}`);
+  await device.ok('STORE 1 +FLAGS \\Deleted');
+  await device.ok('EXPUNGE');
+  await own.goto('/account');
+  await sees(own, /W all of IMAP, but no sending/);
+  await fits(own, 'account');
+  await own.goto('/deleted');
+  await fits(own, 'deleted');
+  await press(own, /Restore all/);
+  await sees(own, /Restored: 1 message/);
+
+  for (const [name, path] of [['connections', '/connections'], ['mail', `/mail?name=${ann}`], ['user', `/user?name=${ann}`]]) {
+    await page.goto(path);
+    await fits(page, name);
+  }
+  await press(page, /Revoke the password of/);
+  await fits(page, 'long-question');
+  await press(page, 'Revoke');
+  await device.closed;
+}
+
+async function reloadPassword(page) {
+  await press(page, 'New password');
+  await press(page, 'Generate a new password');
+  const password = await page.locator('code').innerText();
+  const client = await imap(node, ann, 'Phone', password);
+  await page.reload();
+  assert.equal(await page.locator('code').innerText(), password);
+  await client.ok('NOOP');
+  imapd(node, ['user', 'passwd', ann, '--password-stdin'], `${site.password}\n`);
+  await page.reload();
+  await sees(page, /was changed meanwhile/);
+  await imap(node, ann, 'Phone');
+}
+
+async function longNames(page) {
+  const name = `${'n'.repeat(64)}@${'d'.repeat(60)}.${'e'.repeat(60)}.example`;
+  addUser(name);
+  imapd(node, ['user', 'aliases', name, `a${name.slice(1)}`]);
+  await imap(node, name, 'Phone');
+  for (const path of ['/users', `/user?name=${name}`, '/connections']) {
+    await page.goto(path);
+    await fits(page, `long-${path.match(/\w+/)}`);
+  }
+}
+
+main(async (browser) => {
+  addUser(root, '--admin');
+  const page = await logIn(browser, node, root);
+  await restoreTheRightAccount(page);
+  restoreByCommand();
+  await revokeAppPassword(browser, page);
+  await reloadPassword(page);
+  await longNames(page);
+});

@@ -1,0 +1,132 @@
+package console
+
+import (
+	"cmp"
+	"errors"
+	"net/url"
+	"strings"
+
+	"github.com/starling-mail/starling/mailbox"
+)
+
+// confirmPage asks the user to confirm an action.
+type confirmPage struct {
+	Question, Note, Button string
+	Path                   string // receives the fields
+	Fields                 url.Values
+	Back                   string
+}
+
+// doneAlready is the error of an action that finds nothing left to do, as after a second click that
+// has reached another node. The user sees its text as a success.
+type doneAlready string
+
+func (d doneAlready) Error() string { return string(d) }
+
+// doneIfGone turns an error of kind NonExistent into doneAlready.
+func doneIfGone(err error, text string) error {
+	if mailbox.KindOf(err) == mailbox.NonExistent {
+		return doneAlready(text)
+	}
+	return err
+}
+
+// do asks for the confirmation of an action. After the confirmation it makes the change.
+func (v *visit) do() error {
+	a, known := actions[v.field("do")]
+	if !known {
+		return refuse(mailbox.Cannot, "there is no such action")
+	}
+	if a.admin && !v.admin {
+		return refuse(mailbox.NoPerm, "this is only possible for administrators")
+	}
+	err := v.act(a)
+	done, isDone := errors.AsType[doneAlready](err)
+	switch {
+	case err == nil:
+		return nil
+	case isDone:
+		return v.back(cmp.Or(a.back, v.origin()), notice{Text: string(done)})
+	case a.form != nil:
+		v.refuseForm(v.field("do"), err)
+		return a.form(v)
+	}
+	return v.backWithError(v.origin(), v.textOf(err))
+}
+
+// act sends the question or the result of an action, unless it returns an error.
+func (v *visit) act(a action) (err error) {
+	user := v.user.Name
+	if a.admin {
+		user = v.field("user")
+	}
+	subject := user
+	if a.subject != nil {
+		subject, err = a.subject(v)
+		if err != nil {
+			return err
+		}
+	}
+	if v.field("sure") == "" {
+		return v.ask(a, subject)
+	}
+	if a.show != nil {
+		return a.show(v)
+	}
+	done, err := a.run(v)
+	if _, isDone := errors.AsType[doneAlready](err); !isDone {
+		v.audit(a.command, user, err)
+	}
+	if err != nil {
+		return err
+	}
+	return v.back(cmp.Or(a.back, v.origin()), notice{Text: done})
+}
+
+func (v *visit) ask(a action, subject string) (err error) {
+	details := ""
+	if a.details != nil {
+		details, err = a.details(v)
+		if err != nil {
+			return err
+		}
+	}
+	question := strings.Replace(a.question, "%s", subject, 1)
+	return v.show("confirm", question, confirmPage{
+		Question: question,
+		Note:     strings.TrimSpace(details + " " + a.note),
+		Button:   a.button,
+		Path:     "/do",
+		Fields:   fieldsToKeep(v.r),
+		Back:     v.origin(),
+	})
+}
+
+// origin returns the path of the page that has the form of an action.
+func (v *visit) origin() string {
+	switch from := v.field("from"); from {
+	case "user":
+		return userPath(v.field("user"))
+	case "users":
+		if v.field("do") == "add user" { // so that the administrator can correct the fields
+			return v.pathWith("/users", "user", "aliases", "administrator")
+		}
+		return "/users"
+	case "servers":
+		return v.pathWith("/servers", "user")
+	case "connections", "events":
+		return "/" + from
+	}
+	return "/account"
+}
+
+// pathWith returns a path with those of these fields that are not empty.
+func (v *visit) pathWith(path string, fields ...string) string {
+	query := url.Values{}
+	for _, name := range fields {
+		if v.field(name) != "" {
+			query.Set(name, v.field(name))
+		}
+	}
+	return strings.TrimSuffix(path+"?"+query.Encode(), "?")
+}
