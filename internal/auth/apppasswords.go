@@ -11,8 +11,9 @@ import (
 	"strconv"
 	"strings"
 	"time"
-	"unicode"
+	"unicode/utf8"
 
+	"github.com/starling-mail/starling/internal/base/display"
 	"github.com/starling-mail/starling/mailbox"
 )
 
@@ -101,9 +102,10 @@ func (s *Service) AddAppPassword(ctx context.Context, user string, p mailbox.App
 // appPasswordFault returns why a new app password is invalid, or "".
 func appPasswordFault(p mailbox.AppPassword) string {
 	const maxName = 100
-	unprintable := strings.ContainsFunc(p.Name, func(r rune) bool { return !unicode.IsPrint(r) })
-	if p.Name == "" || len(p.Name) > maxName || unprintable {
-		return "the name of an app password must have 1 to 100 bytes of printable text"
+	// Not unicode.IsPrint, which refuses no-break spaces, and the joiners in emoji and in Persian.
+	printable := utf8.ValidString(p.Name) && display.Printable(p.Name) == p.Name
+	if p.Name == "" || utf8.RuneCountInString(p.Name) > maxName || !printable {
+		return "the name of an app password must have 1 to 100 characters of printable text"
 	}
 	for _, protocol := range p.Protocols {
 		if protocol != ProtocolIMAP && protocol != ProtocolSMTP {

@@ -36,7 +36,7 @@ func (v *visit) account() error {
 	if page.Quota, err = do(v, admin.GetQuota{User: v.user.Name}); err != nil {
 		return err
 	}
-	if page.Connections, err = v.connectionsOf(admin.Selection{User: v.user.Name}); err != nil {
+	if page.Connections, err = v.connectionsOf(admin.Selection{User: v.user.Name}, nil); err != nil {
 		return err
 	}
 	if page.Push, err = v.devices(); err != nil {
@@ -45,27 +45,33 @@ func (v *visit) account() error {
 	return v.show("account", "My account", page)
 }
 
+// refuseOnAccount shows the page again, with an error in one of its forms.
+func (v *visit) refuseOnAccount(form string, err error) error {
+	v.refuseForm(form, err)
+	return v.account()
+}
+
 // changePassword gives users a new password. Then their logins to the console end.
 func (v *visit) changePassword() error {
 	current, password := v.r.PostFormValue("current"), v.r.PostFormValue("new")
-	wrong := func(text string) error { return v.backWithError("/account", text) }
+	wrong := func(field, text string) error { return v.refuseOnAccount("password", invalid(field, text)) }
 	switch {
 	case v.user.Password == "":
-		return wrong("Your password is not stored here, so it cannot be changed here.")
+		return v.backWithError("/account", "Your password is not stored here, so it cannot be changed here.")
 	case password != v.r.PostFormValue("again"):
-		return wrong("The two new passwords are not the same. Your password is unchanged.")
+		return wrong("again", "The two new passwords are not the same. Your password is unchanged.")
 	case utf8.RuneCountInString(password) < v.o.MinPassword:
-		return wrong("The new password needs at least " + plural(v.o.MinPassword, "character") + ". Your password is unchanged.")
+		return wrong("new", "The new password needs at least "+plural(v.o.MinPassword, "character")+". Your password is unchanged.")
 	case password == current:
-		return wrong("The new password is the old one.")
+		return wrong("new", "The new password is the old one.")
 	}
 	if _, err := v.verify(v.r, v.client, v.user.Name, current); err != nil {
 		_, text := v.refusal(err)
-		return wrong("Your current password was not accepted, so it is unchanged. " + text)
+		return wrong("current", "Your current password was not accepted, so it is unchanged. "+text)
 	}
 	revoked, err := v.setPassword(v.user.Name, password)
 	if err != nil {
-		return wrong(v.textOf(err))
+		return v.refuseOnAccount("password", err)
 	}
 	text := "Please log in with the new password. Your mail programs will ask for it too." + revoked +
 		" Mailboxes that you share stay shared."
@@ -118,15 +124,33 @@ func (v *visit) addAppPassword() error {
 	p.Hash = hash
 	if len(v.user.AppPasswords) >= v.o.MaxAppPasswords && !v.hasAppPassword(hash) {
 		text := "You have " + plural(len(v.user.AppPasswords), "app password") + ". Please revoke one of them first."
-		return v.backWithError("/account", text)
+		return v.refuseOnAccount("app password", refuse(mailbox.Limit, text))
 	}
 	_, err := v.o.Admin.Accounts.AddAppPassword(v.r.Context(), v.user.Name, p)
 	v.audit("user app-password add", v.user.Name, err)
 	if err != nil {
-		return v.backWithError("/account", v.textOf(err))
+		return v.refuseOnAccount("app password", inField("name", err))
 	}
 	http.Redirect(v.w, v.r, "/app-password?"+query, http.StatusSeeOther)
 	return nil
+}
+
+func (v *visit) revokeAppPassword(user string) (string, error) {
+	const done = "The app password is revoked."
+	return done, doneIfGone(change(v, admin.RevokeAppPassword{User: user, Name: v.field("name")}), done)
+}
+
+// allowedProtocols describes the limit of an app password, or returns "" if it has none.
+func allowedProtocols(p mailbox.AppPassword) string {
+	imap := slices.Contains(p.Protocols, auth.ProtocolIMAP)
+	smtp := slices.Contains(p.Protocols, auth.ProtocolSMTP)
+	switch {
+	case imap == smtp:
+		return ""
+	case imap:
+		return "all of IMAP, but no sending"
+	}
+	return "only for sending"
 }
 
 func (v *visit) hasAppPassword(hash string) bool {

@@ -3,13 +3,8 @@ package console
 import (
 	"cmp"
 	"errors"
-	"fmt"
-	"net/url"
-	"strings"
 
 	"github.com/starling-mail/starling/internal/admin"
-	"github.com/starling-mail/starling/mailbox"
-	"github.com/starling-mail/starling/quota"
 )
 
 // An action is a change that the user must confirm. Its values are the fields of the form: "user",
@@ -23,11 +18,15 @@ type action struct {
 	// subject returns the thing to be changed, in a few words. Nil: the name of the user.
 	// It is called again after the confirmation, so its error also prevents the change.
 	subject func(v *visit) (string, error)
+	// details returns sentences that precede the note. It is called only before the confirmation.
+	details func(v *visit) (string, error)
 	// run makes the change and describes the result. After an error, the text is not used.
 	run func(v *visit) (string, error)
 	// show makes the change in place of run, and sends a page of its own.
 	show func(v *visit) error
 	back string // the path of the page after run; empty: the page with the form
+	// form shows the page with the form again after an error. Nil: the form has nothing to correct.
+	form func(v *visit) error
 }
 
 // actions maps the values of the form field "do" to actions.
@@ -35,12 +34,11 @@ var actions = map[string]action{
 	"end": {
 		admin:    true,
 		command:  "kick",
-		question: "End this connection of %s?",
+		question: "End the connection of %s?",
+		subject:  func(v *visit) (string, error) { return v.connectionSubject(v.field("user")) },
 		button:   "End the connection",
 		note:     "The mail program may connect again immediately.",
-		run: func(v *visit) (string, error) {
-			return v.end(v.field("user"), v.field("id"))
-		},
+		run:      (*visit).endConnection,
 	},
 	"end all": {
 		admin:    true,
@@ -49,9 +47,7 @@ var actions = map[string]action{
 		button:   "End all connections",
 		note: "This also ends the user's logins to this console. " +
 			"Mail programs may connect again immediately. To prevent this, disable the user.",
-		run: func(v *visit) (string, error) {
-			return v.end(v.field("user"), "")
-		},
+		run: (*visit).endAllConnections,
 	},
 	"disable": {
 		admin:    true,
@@ -80,6 +76,8 @@ var actions = map[string]action{
 		question: "Add %s?",
 		button:   "Add the user",
 		subject:  newUserSubject,
+		details:  (*visit).newUserDetails,
+		form:     (*visit).users,
 		note:     "The user gets a generated password, which the next page shows.",
 		show:     (*visit).addUser,
 	},
@@ -88,9 +86,10 @@ var actions = map[string]action{
 		command:  "user remove",
 		question: "Remove %s with all mail?",
 		button:   "Remove the user",
-		subject:  (*visit).somebodyElse,
+		subject:  removalSubject,
+		details:  (*visit).removalDetails,
 		back:     "/users",
-		note: "All connections end, and mail for the user is refused. " +
+		note: "All connections end. " +
 			"The page “Users” can restore the user for the time in store.removed_retention, by default 7 days. " +
 			"Then the mail is deleted.",
 		run: (*visit).removeUser,
@@ -100,6 +99,7 @@ var actions = map[string]action{
 		command:  "user restore",
 		question: "Restore %s with all mail?",
 		button:   "Restore the user",
+		details:  (*visit).restoreDetails,
 		run:      (*visit).restoreUser,
 	},
 	"add alias": {
@@ -108,6 +108,8 @@ var actions = map[string]action{
 		question: "Add the alias %s?",
 		button:   "Add the alias",
 		subject:  aliasSubject,
+		details:  (*visit).newAliasDetails,
+		form:     (*visit).userOfForm,
 		run:      (*visit).addAlias,
 	},
 	"remove alias": {
@@ -116,7 +118,7 @@ var actions = map[string]action{
 		question: "Remove the alias %s?",
 		button:   "Remove the alias",
 		subject:  aliasSubject,
-		note:     "Mail for this address is then refused.",
+		details:  (*visit).aliasRemovalDetails,
 		run:      (*visit).removeAlias,
 	},
 	"set quota": {
@@ -124,6 +126,7 @@ var actions = map[string]action{
 		command:  "quota set",
 		question: "Set the quota of %s?",
 		button:   "Set the quota",
+		form:     (*visit).userOfForm,
 		subject: func(v *visit) (string, error) {
 			l, err := v.limits()
 			return v.field("user") + " to " + describe(l), err
@@ -142,7 +145,10 @@ var actions = map[string]action{
 		question: "Give %s the default quota?",
 		button:   "Use the default quota",
 		subject: func(v *visit) (string, error) {
-			_, err := v.quotaAsSeen()
+			q, err := do(v, admin.GetQuota{User: v.field("user")})
+			if err == nil && q.Own {
+				err = v.checkQuotaAsSeen(q)
+			}
 			return v.field("user"), err
 		},
 		run: func(v *visit) (string, error) {
@@ -155,11 +161,12 @@ var actions = map[string]action{
 		question: "Drain the backend %s?",
 		button:   "Drain",
 		subject:  serverSubject,
-		note: "Its users are moved to the other backends, one after another. " +
-			"Their mail programs reconnect automatically. " +
-			"If it is the last backend in use, they cannot log in.",
-		run: func(v *visit) (string, error) {
-			return v.setServer("draining", "The backend is being drained.")
+		details: func(v *visit) (string, error) {
+			return v.withdrawalDetails("Its users are moved to the other backends, one after another. " +
+				"Their mail programs reconnect automatically.")
+		},
+		show: func(v *visit) error {
+			return v.withdrawServer("upstream drain", "draining", "The backend is being drained.")
 		},
 	},
 	"server down": {
@@ -168,11 +175,10 @@ var actions = map[string]action{
 		question: "Take the backend %s out of use?",
 		button:   "Take it out of use",
 		subject:  serverSubject,
-		note: "All its users are moved to the other backends at the same time. " +
-			"If it is the last backend in use, they cannot log in.",
-		run: func(v *visit) (string, error) {
-			return v.setServer("down", "The backend is out of use.")
+		details: func(v *visit) (string, error) {
+			return v.withdrawalDetails("All its users are moved to the other backends at the same time.")
 		},
+		show: func(v *visit) error { return v.withdrawServer("upstream down", "down", "The backend is out of use.") },
 	},
 	"server up": {
 		admin:    true,
@@ -187,9 +193,12 @@ var actions = map[string]action{
 	"move to server": {
 		admin:    true,
 		command:  "upstream move",
-		question: "Move %s to this backend?",
-		button:   "Move the user",
-		note:     "The mail programs of the user reconnect automatically.",
+		question: "Move %s?",
+		subject: func(v *visit) (string, error) {
+			return v.field("user") + " to " + cmp.Or(v.field("server"), "the backend that Starling chooses"), nil
+		},
+		button: "Move the user",
+		note:   "The mail programs of the user reconnect automatically.",
 		run: func(v *visit) (string, error) {
 			d, err := do(v, admin.MoveToServer{User: v.field("user"), To: v.field("server")})
 			return cmp.Or(d.Warning, "The user is moved") + "." + unreached(d), err
@@ -202,7 +211,7 @@ var actions = map[string]action{
 		button:   "Send again",
 		subject:  deadSubject,
 		run: func(v *visit) (string, error) {
-			n, err := do(v, admin.RedeliverDead{DeadChoice: v.dead()})
+			n, err := v.changeDead(admin.EventsRedeliver)
 			return "The server sends " + plural(n, "event") + " again.", err
 		},
 	},
@@ -214,20 +223,31 @@ var actions = map[string]action{
 		subject:  deadSubject,
 		note:     "The receiver will never get the deleted events.",
 		run: func(v *visit) (string, error) {
-			n, err := do(v, admin.RemoveDead{DeadChoice: v.dead()})
+			n, err := v.changeDead(admin.EventsDelete)
 			return "Deleted: " + plural(n, "event") + ".", err
+		},
+	},
+	"resume": {
+		admin:    true,
+		command:  "events resume",
+		question: "Resume %s?",
+		button:   "Resume",
+		subject:  func(v *visit) (string, error) { return v.field("group") + v.eventPlace(), nil },
+		note:     "The receiver then gets its queued events.",
+		run: func(v *visit) (string, error) {
+			_, err := v.changeEvents(admin.EventsResume)
+			return "Resumed: " + v.field("group") + v.eventPlace() + ".", err
 		},
 	},
 
 	"end mine": {
 		command:  "kick",
-		question: "Disconnect this device of %s?",
+		question: "Disconnect the device of %s?",
+		subject:  func(v *visit) (string, error) { return v.connectionSubject(v.user.Name) },
 		button:   "Disconnect",
 		note: "Its mail program connects again if it still has a valid password. " +
 			"For a lost device, revoke its app password or change your password.",
-		run: func(v *visit) (string, error) {
-			return v.end(v.user.Name, v.field("id"))
-		},
+		run: (*visit).endConnection,
 	},
 	"end all mine": {
 		command:  "kick",
@@ -247,23 +267,29 @@ var actions = map[string]action{
 		button:   "Revoke",
 		note:     "The device that uses it is disconnected and cannot log in any more.",
 		subject:  func(v *visit) (string, error) { return "“" + v.field("name") + "”", nil },
-		run: func(v *visit) (string, error) {
-			return "The app password is revoked.", change(v, admin.RevokeAppPassword{User: v.user.Name, Name: v.field("name")})
-		},
+		run:      func(v *visit) (string, error) { return v.revokeAppPassword(v.user.Name) },
+	},
+	"revoke for user": {
+		admin:    true,
+		command:  "user app-password revoke",
+		question: "Revoke the app password %s?",
+		button:   "Revoke",
+		note:     "The device that uses it is disconnected and cannot log in any more.",
+		subject:  func(v *visit) (string, error) { return "“" + v.field("name") + "” of " + v.field("user"), nil },
+		run:      func(v *visit) (string, error) { return v.revokeAppPassword(v.field("user")) },
 	},
 	"add device": {
 		command:  "user device add",
 		question: "Send notifications of your mail to %s?",
 		button:   "Send notices",
 		subject:  func(v *visit) (string, error) { return v.newDevice().Server, nil },
-		run: func(v *visit) (string, error) {
-			_, err := do(v, admin.AddDevice{User: v.user.Name, Device: v.newDevice()})
-			return "The device is added. You can now send it a test.", err
-		},
+		form:     (*visit).account,
+		run:      (*visit).addDevice,
 	},
 	"test device": {
 		command:  "user device test",
-		question: "Send a test to this device of %s?",
+		question: "Send a test to %s?",
+		subject:  deviceSubject,
 		button:   "Send a test",
 		run: func(v *visit) (string, error) {
 			return "The test is sent.", change(v, admin.TestDevice{User: v.user.Name, ID: v.field("id")})
@@ -271,9 +297,13 @@ var actions = map[string]action{
 	},
 	"remove device": {
 		command:  "user device remove",
-		question: "Stop notifications on this device of %s?",
-		button:   "Stop notifications",
-		note:     "Apple Mail adds itself again while its password is valid.",
+		question: "Stop notifications on %s?",
+		subject: func(v *visit) (string, error) {
+			name, err := deviceSubject(v)
+			return name, doneIfGone(err, "The device is removed.")
+		},
+		button: "Stop notifications",
+		note:   "Apple Mail adds itself again while its password is valid.",
 		run: func(v *visit) (string, error) {
 			return "The device is removed.", change(v, admin.RemoveDevice{User: v.user.Name, ID: v.field("id")})
 		},
@@ -305,160 +335,13 @@ var actions = map[string]action{
 		button:   "Generate a new password",
 		note: "The old password becomes invalid and all connections that use it end. " +
 			"So do the app passwords that the user has made in the console. The new password is shown once.",
-		show: (*visit).newPassword,
+		details: (*visit).notePassword,
+		show:    (*visit).newPassword,
 	},
-}
-
-// confirmPage asks the user to confirm an action.
-type confirmPage struct {
-	Question, Note, Button string
-	Path                   string // receives the fields
-	Fields                 url.Values
-	Back                   string
-}
-
-func (v *visit) field(name string) string { return v.r.PostFormValue(name) }
-
-// do asks for the confirmation of an action. After the confirmation it makes the change.
-func (v *visit) do() error {
-	a, known := actions[v.field("do")]
-	if !known {
-		return refuse(mailbox.Cannot, "there is no such action")
-	}
-	if a.admin && !v.admin {
-		return refuse(mailbox.NoPerm, "this is only possible for administrators")
-	}
-	user := v.user.Name
-	if a.admin {
-		user = v.field("user")
-	}
-	subject := user
-	if a.subject != nil {
-		var err error
-		subject, err = a.subject(v)
-		if err != nil {
-			return v.backWithError(v.origin(), v.textOf(err))
-		}
-	}
-	if v.field("sure") == "" {
-		question := strings.Replace(a.question, "%s", subject, 1)
-		return v.show("confirm", question, confirmPage{
-			Question: question,
-			Note:     a.note,
-			Button:   a.button,
-			Path:     "/do",
-			Fields:   fieldsToKeep(v.r),
-			Back:     v.origin(),
-		})
-	}
-	if a.show != nil {
-		return a.show(v)
-	}
-	done, err := a.run(v)
-	v.audit(a.command, user, err)
-	if err != nil && v.field("do") == "add device" { // no redirect: its URL must not have the topic
-		v.notice = notice{Text: v.textOf(err), Wrong: true}
-		return v.account()
-	}
-	if err != nil {
-		return v.backWithError(v.origin(), v.textOf(err))
-	}
-	return v.back(cmp.Or(a.back, v.origin()), notice{Text: done})
-}
-
-// origin returns the path of the page that has the form of an action.
-func (v *visit) origin() string {
-	switch from := v.field("from"); from {
-	case "user":
-		return userPath(v.field("user"))
-	case "users":
-		if v.field("do") == "add user" { // so that the administrator can correct the fields
-			return "/users?" + url.Values{"user": {v.field("user")}, "aliases": {v.field("aliases")}}.Encode()
-		}
-		return "/users"
-	case "servers":
-		if user := v.field("user"); user != "" {
-			return "/servers?" + url.Values{"user": {user}}.Encode()
-		}
-		return "/servers"
-	case "connections", "events":
-		return "/" + from
-	}
-	return "/account"
-}
-
-// end ends one connection of a user, or all if the ID is empty.
-func (v *visit) end(user, id string) (string, error) {
-	if user == "" {
-		return "", refuse(mailbox.Cannot, "the form has no user")
-	}
-	e, err := do(v, admin.Disconnect{Selection: admin.Selection{User: user, LoginID: id}})
-	return endedText(e), err
-}
-
-func endedText(e admin.Ended) string {
-	text := "Ended: " + plural(e.Connections, "connection") + "."
-	if len(e.Unanswered) > 0 {
-		text += " No answer from: " + strings.Join(e.Unanswered, ", ") + "."
-	}
-	return text
-}
-
-// dead returns the dead letters that the form names.
-func (v *visit) dead() admin.DeadChoice {
-	return admin.DeadChoice{ID: v.field("id"), Group: v.field("group")}
-}
-
-func deadSubject(v *visit) (string, error) {
-	switch d := v.dead(); {
-	case d.ID != "":
-		return "dead letter " + d.ID, nil
-	case d.Group != "":
-		return "all dead letters of " + d.Group, nil
-	}
-	return "all dead letters", nil
 }
 
 func offerSubject(v *visit) (string, error) { return v.field("owner"), nil }
 
 func (v *visit) answerOffer(accept bool) error {
 	return change(v, admin.AnswerOffer{User: v.user.Name, OfferAnswer: admin.OfferAnswer{Owner: v.field("owner"), Accept: accept}})
-}
-
-// seenQuota identifies the quota that the administrator sees on the page.
-func seenQuota(q mailbox.Quota) string { return fmt.Sprint(q.Limits, q.Own) }
-
-// quotaAsSeen returns the present quota. It returns an error if somebody has changed the quota
-// since the administrator has loaded the page.
-func (v *visit) quotaAsSeen() (mailbox.Quota, error) {
-	q, err := do(v, admin.GetQuota{User: v.field("user")})
-	if err == nil && v.field("seen") != seenQuota(q) {
-		text := "somebody has changed the quota meanwhile: now it is " + describe(q.Limits) +
-			"; please set it again if that is wrong"
-		err = refuse(mailbox.InUse, text)
-	}
-	return q, err
-}
-
-// limits returns the quota in the form. Limits on mailboxes stay as they are.
-func (v *visit) limits() (mailbox.QuotaLimits, error) {
-	q, err := v.quotaAsSeen()
-	if err != nil {
-		return q.Limits, err
-	}
-	l, err := quota.ParseLimits(v.field("storage"), v.field("messages"))
-	l.Mailboxes = q.Limits.Mailboxes
-	return l, err
-}
-
-// describe returns limits in words.
-func describe(l mailbox.QuotaLimits) string {
-	storage, messages := "any size", "any number of messages"
-	if l.Storage >= 0 {
-		storage = size(l.Storage)
-	}
-	if l.Messages >= 0 {
-		messages = plural(int(l.Messages), "message")
-	}
-	return storage + " and " + messages
 }

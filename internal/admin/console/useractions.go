@@ -4,11 +4,9 @@ import (
 	"cmp"
 	"slices"
 	"strings"
-	"time"
 
 	"github.com/starling-mail/starling/internal/admin"
 	"github.com/starling-mail/starling/internal/admin/addresslist"
-	"github.com/starling-mail/starling/internal/admin/sievescripts"
 	"github.com/starling-mail/starling/mailbox"
 )
 
@@ -21,6 +19,19 @@ func (v *visit) somebodyElse() (string, error) {
 	return u.Name, err
 }
 
+func removalSubject(v *visit) (string, error) {
+	name, err := v.somebodyElse()
+	return name, doneIfGone(err, v.field("user")+" is removed.")
+}
+
+func (v *visit) removalDetails() (string, error) {
+	u, err := v.findUser(v.r, v.field("user"))
+	if err != nil {
+		return "", err
+	}
+	return v.mailAfterRemoval(append([]string{u.Name}, u.Aliases...), "then"), nil
+}
+
 func (v *visit) removeUser() (string, error) {
 	u, err := v.findUser(v.r, v.field("user"))
 	if err != nil {
@@ -29,7 +40,7 @@ func (v *visit) removeUser() (string, error) {
 	remove := func() error { return change(v, admin.RemoveUser{User: v.field("user")}) }
 	names := append([]string{u.Name}, u.Aliases...)
 	note, err := v.releaseNames(u.Name, names, remove)
-	return v.field("user") + " is removed." + note + v.rightsLeft(names...), err
+	return v.field("user") + " is removed. " + v.mailAfterRemoval(names, "now") + note + v.rightsLeft(names...), err
 }
 
 // rightsLeft returns a note on the rights that removed names still have on mailboxes, or "".
@@ -50,23 +61,35 @@ func (v *visit) rightsLeft(names ...string) string {
 	return text + ". The next user with this name gets them, unless you run “imapd acl delete”."
 }
 
-func (v *visit) restoreUser() (string, error) {
-	removed, err := do(v, admin.ListRemoved{})
-	if err != nil {
-		return "", err
-	}
-	u, err := do(v, admin.RestoreUser{User: v.field("user")})
-	if err != nil {
-		return "", err
-	}
-	restored := sievescripts.Restored{Former: u.Name, Name: u.Name, Aliases: u.Aliases}
-	for _, former := range removed {
-		if former.Name == u.Name {
-			restored.Removed = former.Removed
+// checkNames returns the normalised forms of the names in a field. It returns an error in this field if
+// one is invalid, or belongs to somebody other than owner.
+func (v *visit) checkNames(field string, typed []string, owner string) (names []string, err error) {
+	for _, text := range typed {
+		name, err := v.o.Admin.Names.Normalize(text)
+		if err != nil {
+			return nil, invalid(field, "“"+text+"”: "+v.textOf(err))
 		}
+		if err := addresslist.Check(name); err != nil {
+			return nil, invalid(field, err.Error())
+		}
+		if u, err := v.findUser(v.r, name); err == nil && u.Name != owner {
+			return nil, invalid(field, "the name "+name+" is taken")
+		}
+		names = append(names, name)
 	}
-	note, err := v.restoreScripts(restored)
-	return u.Name + " is restored." + note, err
+	return names, nil
+}
+
+func (v *visit) newAliasDetails() (string, error) {
+	names, err := v.checkNames("alias", addresslist.Split(v.field("alias")), v.field("user"))
+	if err != nil {
+		return "", err
+	}
+	return v.formerOwners(names)
+}
+
+func (v *visit) aliasRemovalDetails() (string, error) {
+	return v.mailAfterRemoval([]string{v.field("alias")}, "then"), nil
 }
 
 func (v *visit) addAlias() (string, error) {
@@ -76,13 +99,13 @@ func (v *visit) addAlias() (string, error) {
 	}
 	added := addresslist.Split(v.field("alias"))
 	if err := v.claimNames(origin, added...); err != nil {
-		return "", err
+		return "", inField("alias", err)
 	}
 	text := "The alias is added."
 	if len(added) > 1 {
 		text = "The aliases are added."
 	}
-	return text, v.changeAliases(func(list []string) []string { return append(list, added...) })
+	return text, inField("alias", v.changeAliases(func(list []string) []string { return append(list, added...) }))
 }
 
 func (v *visit) removeAlias() (string, error) {
@@ -96,38 +119,13 @@ func (v *visit) removeAlias() (string, error) {
 			return slices.DeleteFunc(list, func(a string) bool { return a == alias })
 		})
 	})
-	return "The alias is removed." + v.rightsLeft(alias), err
-}
-
-// generated returns a new password for a user, which is the same if the form comes twice.
-func (v *visit) generated() string {
-	_, password, _ := v.formPassword()
-	return strings.ReplaceAll(password, " ", "")[:16] // otherwise it would look like an app password
-}
-
-func (v *visit) showPassword(user, password, note string) error {
-	return v.show("secret", "The new password of "+user, secretPage{
-		User:     user,
-		Password: password,
-		Text:     "Tell the user this password. It is shown only now. The user can change it on the page “My account”." + note,
-		Back:     userPath(user),
-	})
-}
-
-// newPassword gives a user a generated password and shows it.
-func (v *visit) newPassword() error {
-	user, password := v.field("user"), v.generated()
-	revoked, err := v.setPassword(user, password)
-	if err != nil {
-		return v.backWithError(v.origin(), v.textOf(err))
-	}
-	return v.showPassword(user, password, revoked)
+	return "The alias is removed. " + v.mailAfterRemoval([]string{alias}, "now") + v.rightsLeft(alias), err
 }
 
 // newUser returns the user that the form describes, without a password.
 func (v *visit) newUser() admin.NewUser {
 	aliases := addresslist.Split(v.field("aliases"))
-	return admin.NewUser{Name: strings.TrimSpace(v.field("user")), Aliases: aliases, Admin: v.field("administrator") != ""}
+	return admin.NewUser{Name: v.field("user"), Aliases: aliases, Admin: v.field("administrator") != ""}
 }
 
 func newUserSubject(v *visit) (string, error) {
@@ -140,37 +138,49 @@ func newUserSubject(v *visit) (string, error) {
 	if len(n.Aliases) > 0 {
 		text += ", also called " + strings.Join(n.Aliases, ", ")
 	}
-	return text, err
+	return text, inField("user", err)
+}
+
+func (v *visit) newUserDetails() (string, error) {
+	n := v.newUser()
+	name, err := v.checkNames("user", []string{n.Name}, "")
+	if err != nil {
+		return "", err
+	}
+	aliases, err := v.checkNames("aliases", n.Aliases, "")
+	if err != nil {
+		return "", err
+	}
+	return v.formerOwners(append(name, aliases...))
 }
 
 // addUser adds a user with a generated password and shows it.
 func (v *visit) addUser() error {
 	n := v.newUser()
 	n.Password = v.generated()
-	if err := v.claimNames("", append([]string{n.Name}, n.Aliases...)...); err != nil {
-		return v.backWithError(v.origin(), v.textOf(err))
-	}
-	u, err := do(v, n)
-	if mailbox.KindOf(err) == mailbox.AlreadyExists {
-		// After a double click, the user exists already and has this password.
-		old, missing := v.findUser(v.r, n.Name)
-		if missing == nil && time.Since(old.Created) < time.Minute {
-			if _, wrong := v.o.Login(v.r.Context(), v.client.address, old.Name, n.Password); wrong == nil {
-				return v.showPassword(old.Name, n.Password, "")
-			}
+	if old, err := v.findUser(v.r, n.Name); err == nil {
+		if isOurs, _ := v.hasGenerated(old); isOurs { // after a second click; otherwise the name is reported as taken
+			return v.toGeneratedPassword(old.Name, "")
 		}
 	}
+	if _, err := v.newUserDetails(); err != nil {
+		return err
+	}
+	if err := v.claimNames("", append([]string{n.Name}, n.Aliases...)...); err != nil {
+		return err
+	}
+	u, err := do(v, n)
 	v.audit("user add", cmp.Or(u.Name, n.Name), err)
 	if err != nil {
-		return v.backWithError(v.origin(), v.textOf(err))
+		return err
 	}
-	return v.showPassword(u.Name, n.Password, "")
+	return v.toGeneratedPassword(u.Name, "")
 }
 
 func aliasSubject(v *visit) (string, error) {
 	alias := strings.Join(addresslist.Split(v.field("alias")), ", ")
 	if alias == "" {
-		return "", refuse(mailbox.Cannot, "the alias is missing")
+		return "", invalid("alias", "the alias is missing")
 	}
 	return alias + " of " + v.field("user"), nil
 }
