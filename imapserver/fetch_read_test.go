@@ -152,19 +152,14 @@ func (s *failingBodyStore) Body(ctx context.Context, box mailbox.ID, uid imap.UI
 	return s.Store.Body(ctx, box, uid)
 }
 
-type singleBlobError struct{}
-
-func (singleBlobError) Error() string { return "archived" }
-func (singleBlobError) SingleBlob()   {}
-
 // TestFetchUnavailable: a bad sector looks like an outage, but must not hide all later mail for ever.
 func TestFetchUnavailable(t *testing.T) {
 	t.Parallel()
-	for cause, goesOn := range map[error]bool{syscall.EIO: false, singleBlobError{}: true} {
+	for kind, goesOn := range map[mailbox.Kind]bool{mailbox.Unavailable: false, mailbox.Corrupt: true} {
 		h := newHost(t, imapserver.DefaultSettings())
 		h.deliver(3, 100)
 		h.restart(&failingBodyStore{h.store, map[imap.UID]error{
-			1: &mailbox.Error{Kind: mailbox.Unavailable, Err: cause},
+			1: &mailbox.Error{Kind: kind, Err: syscall.EIO},
 			2: &mailbox.Error{Kind: mailbox.Corrupt},
 		}})
 		c := h.login(h.listen(imapserver.ListenerOptions{}))
@@ -173,7 +168,7 @@ func TestFetchUnavailable(t *testing.T) {
 		got := strings.Join(c.gone(), "\n")
 		for text, want := range map[string]bool{"* 3 FETCH": true, "a OK": false, "a NO": goesOn, "* BYE": goesOn} {
 			if strings.Contains(got, text) != want {
-				t.Errorf("%v: got %q, want %q in it: %t", cause, got, text, want)
+				t.Errorf("%v: got %q, want %q in it: %t", kind, got, text, want)
 			}
 		}
 	}

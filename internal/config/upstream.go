@@ -102,7 +102,7 @@ type Upstream struct {
 	Tokens []string `toml:"tokens"`
 	// Whether Starling sends each client's address before the login, in the ID field
 	// `x-originating-ip`. The backend must trust this node (`login_trusted_networks` in Dovecot).
-	// Servers with Dovecot's greeting always get the address.
+	// Servers that Starling recognizes as Dovecot always get the address.
 	ForwardAddress bool `toml:"forward_address"`
 	// Whether clients with the same password share connections even though the backend or the
 	// lookup sees their different addresses. This saves connections, but after the backend closes

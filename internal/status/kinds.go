@@ -150,11 +150,11 @@ var classes = []class{{
 }, {
 	kind: PasswordsUnchecked, severity: Critical, section: "any-password-is-accepted",
 	impact: "These logins get a temporary error, even with the right password.",
-	remedy: "Look for a maintenance page or a failing script that answers with status 200.",
+	remedy: "Let the backend check passwords, or give these users a password or nologin in the lookup.",
 }, {
 	kind: PasswordProbesSkipped, severity: Warning, section: "any-password-is-accepted",
-	impact: "If the service stops checking passwords, Starling may not notice.",
-	remedy: "Let the service give the same answer to all right passwords.",
+	impact: "If the backend stops checking passwords, Starling may not notice.",
+	remedy: "Look for failed connections in the backend's log.",
 }, {
 	kind: LoginSourceFailing, severity: Critical, section: "a-login-source-fails",
 	impact: "Its users cannot log in.",

@@ -22,12 +22,6 @@ type ReplaceableBlobs interface{ Replaced() bool }
 // RemoteBlobs is a blob store that takes a request for each check.
 type RemoteBlobs interface{ Remote() }
 
-// A SingleBlobError is of the kind Unavailable, but is no outage: the store can read other blobs.
-type SingleBlobError interface {
-	error
-	SingleBlob()
-}
-
 // A CredentialFinder is a routed.Upstream whose requests must name a credential.
 type CredentialFinder interface {
 	ForMailbox(ctx context.Context, box mailbox.ID) (_ context.Context, ok bool)
