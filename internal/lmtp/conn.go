@@ -26,7 +26,7 @@ import (
 // But after a BDAT command, the beginning of the message may count as a command line.
 const maxCommandLine = 64 << 10
 
-// A conn is the connection of a client. go-smtp reads from it and writes to it. The conn does six
+// A conn is the connection of a client. go-smtp reads from it and writes to it. The conn does seven
 // things that go-smtp does not do:
 //
 //   - it limits the time of each read, not only of reads that wait for a command;
@@ -34,9 +34,10 @@ const maxCommandLine = 64 << 10
 //   - it ends the connection for a drain and at shutdown;
 //   - it limits the length of lines in commands, but not in messages;
 //   - it finds the end of DATA after any line (see dataReader);
-//   - it accepts the addresses and parameters that Dovecot and Cyrus accept (see adaptCommand).
+//   - it accepts the addresses and parameters that Dovecot and Cyrus accept (see adaptCommand);
+//   - it begins TLS, because all of this needs the decrypted input (see starttls.go).
 type conn struct {
-	net.Conn
+	*frontend.Conn
 	srv   *Server
 	ctx   context.Context // ends with Close
 	abort context.CancelFunc
@@ -48,6 +49,11 @@ type conn struct {
 	pending  []byte    // the rest of the line that go-smtp is reading
 	via      string    // see trace
 	original arguments // of the command that go-smtp is handling
+
+	// tlsRequested is set from the consent to STARTTLS until the first dialogue has ended.
+	tlsRequested atomic.Bool
+	// omitsGreeting is set after the handshake, until go-smtp has written its greeting.
+	omitsGreeting atomic.Bool
 
 	// inEnvelope means that a transaction has begun or may begin, and only MAIL, RCPT and NOOP have followed.
 	inEnvelope atomic.Bool
@@ -64,7 +70,7 @@ type conn struct {
 
 // open returns the conn for a client. Deliveries continue after the end of ctx, because the sender
 // still waits for the reply.
-func (s *Server) open(ctx context.Context, nc net.Conn) *conn {
+func (s *Server) open(ctx context.Context, nc *frontend.Conn) *conn {
 	c := &conn{Conn: nc, srv: s, idle: true}
 	c.ctx, c.abort = context.WithCancel(context.WithoutCancel(ctx))
 	c.in = bufio.NewReader(readerFunc(c.readSocket))
@@ -172,6 +178,9 @@ func (c *conn) message(r io.Reader) (_ io.Reader, skipRest func()) {
 
 // Read gives go-smtp at most one line, so that its buffer never has a part of the message after DATA.
 func (c *conn) Read(p []byte) (int, error) {
+	if c.tlsRequested.Load() {
+		return 0, net.ErrClosed
+	}
 	if len(c.pending) == 0 {
 		if err := c.readPending(); err != nil {
 			return 0, err

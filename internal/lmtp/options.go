@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"context"
 	"crypto/rand"
+	"crypto/tls"
 	"errors"
 	"io"
 	"net/netip"
@@ -59,6 +60,8 @@ type Options struct {
 	// they can deliver into any mailbox. Default: the loopback addresses. Unix sockets are
 	// protected by their file permissions.
 	Trusted []netip.Prefix
+	// TLS is offered by STARTTLS to clients on TCP, and never required. Nil: it is not offered.
+	TLS *tls.Config
 	// IgnoreDetail delivers mail for user+detail to INBOX. Otherwise such mail goes to the mailbox
 	// with the name of the detail, if the mailbox exists. A delivery never creates a mailbox.
 	IgnoreDetail bool

@@ -2,6 +2,7 @@ package lmtp
 
 import (
 	"context"
+	"crypto/tls"
 	"fmt"
 	"net"
 	"strings"
@@ -29,10 +30,24 @@ func (s *Server) Drain(on bool) { s.frontend.SetDraining(on) }
 // product follows the host name in the greeting. Other nodes recognise Starling by it.
 const product = " Starling"
 
-// Serve lets go-smtp talk to the client, until the connection has ended.
+// Serve talks to the client, until the connection has ended.
 func (c *conn) Serve() {
-	s := c.srv
 	c.tap().Connected()
+	c.runDialogue(c.offeredTLS())
+	if !c.tlsRequested.Load() {
+		return
+	}
+	if err := c.startTLS(); err != nil {
+		c.handshakeFailed(err)
+		return
+	}
+	c.runDialogue(nil)
+}
+
+// runDialogue lets go-smtp talk to the client, until the connection ends or TLS begins. With
+// offered, it announces STARTTLS.
+func (c *conn) runDialogue(offered *tls.Config) {
+	s := c.srv
 	server := smtp.NewServer(smtp.BackendFunc(func(sc *smtp.Conn) (smtp.Session, error) {
 		log := s.o.Log.With().Uint64("conn", s.connected.Add(1)).Logger()
 		c.inEnvelope.Store(true)
@@ -46,8 +61,9 @@ func (c *conn) Serve() {
 	server.MaxLineLength = 0 // conn limits the lines of commands; messages may have lines of any length
 	server.ReadTimeout = s.o.Timeout
 	server.EnableSMTPUTF8 = true
+	server.TLSConfig = offered
 	server.ErrorLog = logger{s.o.Log}
-	server.Serve(&oneConn{c})
+	server.Serve(&oneConn{dialogueConn{c}})
 	server.Shutdown(context.Background()) // only waits
 }
 

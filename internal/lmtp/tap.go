@@ -31,10 +31,16 @@ func (c *conn) tap() *tracing.Tap {
 
 // Write sends replies to the client, and to the trace.
 func (c *conn) Write(p []byte) (int, error) {
+	if c.tlsRequested.Load() || c.omitsGreeting.Swap(false) {
+		return len(p), nil
+	}
 	reply := unqualifyReply(p)
 	c.tap().Responses(reply)
 	if _, err := c.Conn.Write(reply); err != nil {
 		return 0, err
+	}
+	if isConsentToTLS(reply) {
+		c.tlsRequested.Store(true)
 	}
 	return len(p), nil
 }

@@ -14,6 +14,7 @@ import (
 	"github.com/starling-mail/starling/internal/auth"
 	"github.com/starling-mail/starling/internal/frontend"
 	"github.com/starling-mail/starling/internal/frontend/ending"
+	"github.com/starling-mail/starling/internal/network/clientconn"
 	"github.com/starling-mail/starling/internal/telemetry/callout"
 )
 
@@ -39,7 +40,11 @@ func newPipedSession(t *testing.T, change func(*Options)) *pipedSession {
 	}
 	near, far := net.Pipe()
 	s.server = New(o)
-	s.conn = s.server.open(t.Context(), far)
+	accepted, err := clientconn.Accept(far, new(clientconn.Options))
+	if err != nil {
+		t.Fatal(err)
+	}
+	s.conn = s.server.open(t.Context(), accepted)
 	go s.conn.Serve()
 	t.Cleanup(func() { near.Close() })
 	s.dialogue = &dialogue{t: t, Conn: near, r: bufio.NewReader(near)}

@@ -100,18 +100,7 @@ func (o operator) User(_ context.Context, name string) (mailbox.User, error) {
 // browserTLS returns a configuration with the server's certificates that asks browsers for no
 // certificate. They would show a confusing dialogue.
 func (s *Server) browserTLS() *tls.Config {
-	c := s.certs.Config()
-	current := c.GetConfigForClient
-	c.GetConfigForClient = func(hello *tls.ClientHelloInfo) (*tls.Config, error) {
-		present, err := current(hello)
-		if err != nil {
-			return nil, err
-		}
-		present = present.Clone()
-		present.ClientAuth, present.ClientCAs = tls.NoClientCert, nil
-		return present, nil
-	}
-	return c
+	return s.certs.ConfigWithoutClientAuth()
 }
 
 // consoleLogin verifies the password of a local user. Users of backends have no account here that

@@ -171,3 +171,15 @@ func (c *Certificates) Config() *tls.Config {
 		},
 	}
 }
+
+// ConfigWithoutClientAuth is like Config, but asks clients for no certificate.
+func (c *Certificates) ConfigWithoutClientAuth() *tls.Config {
+	config := c.Config()
+	config.GetConfigForClient = func(*tls.ClientHelloInfo) (*tls.Config, error) {
+		present := c.current.Load().Config.Clone()
+		present.ClientAuth = tls.NoClientCert
+		present.ClientCAs = nil
+		return present, nil
+	}
+	return config
+}
