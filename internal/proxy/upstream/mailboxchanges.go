@@ -2,6 +2,7 @@ package upstream
 
 import (
 	"context"
+	"errors"
 	"strings"
 
 	"github.com/emersion/go-imap/v2"
@@ -137,7 +138,7 @@ func (s *Store) Delete(ctx context.Context, account mailbox.AccountID, name stri
 	if known && unexplained(err) { // another program may have deleted it
 		_, lookupErr = s.Lookup(ctx, account, name)
 	}
-	if lookupErr != nil && unexplained(err) {
+	if lookupErr != nil && unexplained(err) && !errors.Is(lookupErr, errNoSelect) {
 		return lookupErr
 	}
 	if b != nil && (err == nil || mailbox.KindOf(err) == mailbox.NonExistent) {

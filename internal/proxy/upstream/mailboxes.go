@@ -154,13 +154,23 @@ func (s *Store) newLookup(ctx context.Context, account mailbox.AccountID, name s
 
 // explain returns err, unless that is a refusal without a reason, and the mailbox does not exist.
 func (l *mailboxLookup) explain(ctx context.Context, c *imapclient.Conn, err error) error {
-	if unexplained(err) && !isInbox(l.name) {
-		if there, err := listed(ctx, c, l.status.Mailbox); err == nil && !there {
-			return errNoBox(lookupOp)
-		}
+	if !unexplained(err) || isInbox(l.name) {
+		return err
 	}
-	return err
+	entries, listErr := entriesNamed(ctx, c, l.status.Mailbox)
+	switch {
+	case listErr != nil, slices.ContainsFunc(entries, isSelectable):
+		return err
+	case len(entries) == 0:
+		return errNoBox(lookupOp)
+	}
+	// The client sees the name in LIST, so it gets the server's words, and no NONEXISTENT.
+	refusal, _ := errors.AsType[*imapclient.StatusError](err)
+	return &mailbox.Error{Kind: mailbox.NonExistent, Op: lookupOp, Code: mailbox.NoCode, Text: oneLine(refusal.Text), Err: errNoSelect}
 }
+
+// errNoSelect is the cause of a failed lookup if the name is only a level of the hierarchy.
+var errNoSelect = errors.New("the server lists the name as not selectable")
 
 // finishLookup records the server's answer, or its failure err. The caller must hold no connection.
 func (s *Store) finishLookup(ctx context.Context, l *mailboxLookup, err error) (mailstore.Info, error) {
@@ -350,11 +360,17 @@ func (s *Store) ClaimRecent(ctx context.Context, id mailbox.ID, upTo imap.UID) (
 // refused a command without a reason, this shows whether the mailbox was deleted or is only
 // unavailable.
 func listed(ctx context.Context, c *imapclient.Conn, name string) (bool, error) {
+	entries, err := entriesNamed(ctx, c, name)
+	return slices.ContainsFunc(entries, isSelectable), err
+}
+
+// entriesNamed returns the server's LIST responses for exactly this name, which may contain wildcards.
+func entriesNamed(ctx context.Context, c *imapclient.Conn, name string) ([]imapclient.Entry, error) {
 	list := imapclient.List{Patterns: []string{name}}
 	if err := c.Do(ctx, &list); err != nil {
-		return false, err
+		return nil, err
 	}
-	return slices.ContainsFunc(list.Entries, func(e imapclient.Entry) bool {
-		return imapclient.SameName(e.Name, name) && e.Selectable()
-	}), nil
+	return slices.DeleteFunc(list.Entries, func(e imapclient.Entry) bool { return !imapclient.SameName(e.Name, name) }), nil
 }
+
+func isSelectable(e imapclient.Entry) bool { return e.Selectable() }

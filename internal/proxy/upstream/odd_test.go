@@ -2,6 +2,7 @@ package upstream
 
 import (
 	"context"
+	"errors"
 	"fmt"
 	"slices"
 	"strings"
@@ -53,6 +54,46 @@ func TestExpungeWithoutUIDPlus(t *testing.T) {
 				_, err := s.Expunge(s.Context(), box, uidRange(1, 3))
 				same(t, "kind", mailbox.KindOf(err), c.kind)
 				same(t, "commands", st.came(), append([]string{`SELECT "INBOX"`}, c.want...))
+			})
+		})
+	}
+}
+
+// TestRefusalForParentFolder: only a name that the server does not list is said not to exist.
+func TestRefusalForParentFolder(t *testing.T) {
+	const notSelectable, hasChildren = "Mailbox isn't selectable", "Mailbox has children, delete them first"
+	for name, test := range map[string]struct {
+		listed               string
+		lookup, delete, code string
+		kind                 mailbox.Kind
+	}{
+		"parent":  {`* LIST (\Noselect \HasChildren) "/" Projects` + "\n", notSelectable, hasChildren, mailbox.NoCode, mailbox.Cannot},
+		"missing": {kind: mailbox.NonExistent},
+	} {
+		reply := func(command string) string {
+			switch {
+			case command == `LIST "" "Projects"`:
+				return test.listed + "$ OK done\n"
+			case command == `DELETE "Projects"`:
+				return "$ NO " + hasChildren + "\n"
+			case strings.Contains(command, `"Projects"`):
+				return "$ NO " + notSelectable + "\n"
+			}
+			return ""
+		}
+		t.Run(name, func(t *testing.T) {
+			oddServer(t, "", reply, nil, func(s *testStore, _ *scriptedServer) {
+				s.login()
+				_, err := s.Lookup(s.Context(), s.accountID, "Projects")
+				s.kind(err, mailbox.NonExistent)
+				refusal, _ := errors.AsType[*mailbox.Error](err)
+				same(t, "text of the lookup", refusal.Text, test.lookup)
+				same(t, "code of the lookup", refusal.Code, test.code)
+
+				err = s.Delete(s.Context(), s.accountID, "Projects")
+				s.kind(err, test.kind)
+				refusal, _ = errors.AsType[*mailbox.Error](err)
+				same(t, "text of DELETE", refusal.Text, test.delete)
 			})
 		})
 	}
