@@ -293,9 +293,13 @@ func showReport(out io.Writer, r probe.Report) error {
 	if len(r.Figures) > 0 {
 		const columns = "FROM\tTO\tCHANGE\tIN TIME\tLATE\tMISSING\tMIN\tP50\tP99\tMAX"
 		_ = writeTable(&b, r.Figures, columns, func(f probe.Figures) []any { // a Builder returns no errors
+			if f.Told+f.Late == 0 {
+				return []any{f.From, f.To, f.Kind, f.Told, f.Late, f.Missing, "-", "-", "-", "-"}
+			}
 			return []any{f.From, f.To, f.Kind, f.Told, f.Late, f.Missing, short(f.Min), short(f.P50), short(f.P99), short(f.Max)}
 		})
 	}
+	explainMissingFlags(&b, r.Figures)
 	if len(r.Faults) > 0 {
 		fmt.Fprintf(&b, "%d of %d rounds failed:\n", r.Failed, r.Rounds+r.Failed)
 	}
@@ -304,6 +308,24 @@ func showReport(out io.Writer, r probe.Report) error {
 	}
 	_, err := io.WriteString(out, b.String())
 	return err
+}
+
+// explainMissingFlags sums up each pair of nodes between which only new mail was reported.
+func explainMissingFlags(b *strings.Builder, figures []probe.Figures) {
+	for _, flags := range figures {
+		if flags.Kind != probe.Flag || flags.Told+flags.Late > 0 {
+			continue
+		}
+		// A flag is only measured after its message was reported.
+		i := slices.IndexFunc(figures, func(f probe.Figures) bool {
+			return f.From == flags.From && f.To == flags.To && f.Kind == probe.Append
+		})
+		fmt.Fprintf(b, "%s -> %s: new mail was reported after %s (median).\n", flags.From, flags.To, short(figures[i].P50))
+		b.WriteString("The server did not report the rest: no change of flags arrived, so expunges were not measured.\n")
+		if flags.From == flags.To {
+			b.WriteString("Dovecot behaves like this with mbox files, which are Debian's default.\n")
+		}
+	}
 }
 
 // short rounds a latency to its significant digits.
