@@ -6,7 +6,21 @@ import (
 	"testing"
 
 	"github.com/starling-mail/starling/imapserver"
+	"github.com/starling-mail/starling/internal/mailstore"
 )
+
+// TestAccountWithoutUTF8: a client that enables the extension unasked must get the same names.
+func TestAccountWithoutUTF8(t *testing.T) {
+	for _, lacks := range []bool{false, true} {
+		c := openUpstream(t, &fakeUpstream{backend: mailstore.Traits{NoUTF8: lacks}})
+		for _, command := range []string{"CAPABILITY", "ENABLE UTF8=ACCEPT"} {
+			got := strings.Join(c.ok(command), " ")
+			if strings.Contains(got, "UTF8=ACCEPT") == lacks {
+				t.Errorf("NoUTF8 = %v: %s gets %q", lacks, command, got)
+			}
+		}
+	}
+}
 
 // TestEnableOfHiddenExtensions: hiding affects ENABLE only for UTF8=ACCEPT.
 func TestEnableOfHiddenExtensions(t *testing.T) {

@@ -214,8 +214,7 @@ func (s *oldServer) serve(c net.Conn) {
 	}
 }
 
-// worksWithNote is the verdict about a server without UTF8=ACCEPT.
-const worksWithNote = `verdict +imap: works; before the first client connects, see the note on UTF8=ACCEPT\n$`
+const allIsWell = `verdict +imap: all is well\n$`
 
 // TestCheckOldUpstream runs check-upstream on servers with few or faulty capabilities. The output
 // must name the missing features and the faults.
@@ -227,16 +226,16 @@ func TestCheckOldUpstream(t *testing.T) {
 		out, errs string
 	}{
 		"without IDLE": {&oldServer{}, []string{"--write"}, 0,
-			`(?s)greeting +old\?\[2J server.*absent +MOVE: not supported by the backend\n.*mailboxes +1, with the hierarchy separator "\.".*idle +absent.*(new message +reported \d.*){3}` + worksWithNote, `^$`},
+			`(?s)greeting +old\?\[2J server.*absent +MOVE: not supported by the backend\n.*mailboxes +1, with the hierarchy separator "\.".*idle +absent.*(new message +reported \d.*){3}` + allIsWell, `^$`},
 		"MOVE by UIDPLUS":         {&oldServer{caps: "UIDPLUS"}, nil, 0, `emulated +MOVE: COPY, STORE and UID EXPUNGE`, `^$`},
 		"tells nothing":           {&oldServer{mute: true}, []string{"--write", "--wait", "200ms"}, 3, `new message +not reported within 200ms`, `a change was not reported within 200ms`},
 		"IDLE tells nothing":      {&oldServer{caps: "IDLE", lateIdle: true}, []string{"--write", "--wait", "500ms"}, 3, `not reported within 500ms\nadvice .*idled`, `a change was not reported`},
 		"IDLE is refused":         {&oldServer{caps: "IDLE"}, nil, 3, `idle +refused`, `advertises IDLE, but refuses it`},
 		"no IMAP":                 {&oldServer{greeting: "220 mail.example.org ESMTP"}, nil, 1, ``, `not an IMAP server, or a broken one.*SMTP`},
 		"POP3":                    {&oldServer{greeting: "+OK Dovecot ready"}, nil, 1, ``, `greets like a POP3 server`},
-		"Dovecot without a limit": {&oldServer{greeting: "* OK [CAPABILITY IMAP4rev1] Dovecot ready."}, nil, 0, `addresses +not tested(?s).*` + worksWithNote, `^$`},
-		"Courier without a limit": {&oldServer{greeting: "* OK [CAPABILITY IMAP4rev1] Courier-IMAP ready."}, []string{"--connections", "3"}, 0, `limit +none found with 3 connections(?s).*` + worksWithNote, `^$`},
-		"limit for a user":        {&oldServer{limit: 3, refusal: "[LIMIT]"}, nil, 0, `limit +3 connections of one user(?s).*` + worksWithNote, `^$`},
+		"Dovecot without a limit": {&oldServer{greeting: "* OK [CAPABILITY IMAP4rev1] Dovecot ready."}, nil, 0, `addresses +not tested(?s).*` + allIsWell, `^$`},
+		"Courier without a limit": {&oldServer{greeting: "* OK [CAPABILITY IMAP4rev1] Courier-IMAP ready."}, []string{"--connections", "3"}, 0, `limit +none found with 3 connections(?s).*` + allIsWell, `^$`},
+		"limit for a user":        {&oldServer{limit: 3, refusal: "[LIMIT]"}, nil, 0, `limit +3 connections of one user(?s).*` + allIsWell, `^$`},
 		"limit of one":            {&oldServer{caps: "IDLE", lateIdle: true, limit: 1, refusal: "[LIMIT]"}, nil, 0, `in IDLE, at most 1 for a user`, `^$`},
 		"limit for an address":    {&oldServer{limit: 4}, nil, 0, `limit +4 connections from 127.0.0.1(?s).*advice +raise .*MAXPERIP.*but see the advice`, `^$`},
 		"limit in other words":    {&oldServer{limit: 4, refusal: "enough"}, nil, 0, `advice +if this is a limit.* below 4`, `^$`},
@@ -254,13 +253,13 @@ func TestCheckOldUpstream(t *testing.T) {
 	}
 }
 
-// TestCheckMentionsSeparator: only if clients would see other mailbox names.
-func TestCheckMentionsSeparator(t *testing.T) {
-	for _, keeps := range []bool{false, true} {
-		upstream := new(oldServer).start(t) + fmt.Sprintf("\nkeep_separator = %v\n", keeps)
+// TestCheckShowsUTF8: the extension is a feature like others, and needs no note.
+func TestCheckShowsUTF8(t *testing.T) {
+	for keys, want := range map[string]string{"": "absent", "emulate_utf8 = true": "emulated"} {
+		upstream := new(oldServer).start(t) + "\n" + keys + "\n"
 		code, out, errs := checkUpstream(upstreamConfig(t, upstream), "secret")
-		if code != 0 || strings.Contains(out, "without keep_separator") == keeps {
-			t.Errorf("keep_separator = %v: exit code %d\n%s\n%s", keeps, code, out, errs)
+		if code != 0 || !regexp.MustCompile(want+` +UTF8=ACCEPT(?s).*`+allIsWell).MatchString(out) {
+			t.Errorf("%q: exit code %d\n%s\n%s", keys, code, out, errs)
 		}
 	}
 }
@@ -301,7 +300,7 @@ func TestCheckOthers(t *testing.T) {
 	}
 	defer c.Close()
 	for name, o := range map[string]struct{ upstream, out string }{
-		"dovecot": {fmt.Sprintf("address = %q\ntls = \"none\"\n", d.IMAP), `(?s)native +CONDSTORE, QRESYNC\n.*idle +accepted.*(new message +reported \d.*){3}` + worksWithNote},
+		"dovecot": {fmt.Sprintf("address = %q\ntls = \"none\"\n", d.IMAP), `(?s)native +CONDSTORE, QRESYNC\n.*idle +accepted.*(new message +reported \d.*){3}` + allIsWell},
 		"courier": {fmt.Sprintf("address = %q\ntls = \"none\"\n", c.IMAP), `(?s)absent +CONDSTORE.*personal: "INBOX\.".*(new message +reported \d.*){3}all is well`},
 	} {
 		t.Run(name, func(t *testing.T) {

@@ -208,6 +208,10 @@ func migrationLines(r migration.Result, isNew func(warning string) bool) (lines 
 	for _, name := range r.NewEncoding {
 		add("%s: only one side offers the name in UTF-8: Thunderbird loads this folder again", name)
 	}
+	if len(r.NewEncoding) > 0 {
+		warn(`if only the target offers UTF8=ACCEPT, hide_capabilities = ["UTF8=ACCEPT"] in [imap] keeps these folders; ` +
+			"first read docs/guides/client-setup.md#folder-names-in-thunderbird")
+	}
 	for _, rename := range r.Renamed {
 		add("%s: renamed to %s", rename.From, rename.To)
 	}

@@ -172,11 +172,13 @@ func (a *app) introduce(ctx context.Context, i *setup.Introduction, c *config.Co
 }
 
 // compareFeatures prints the features that a server with these capabilities lacks.
-func compareFeatures(w io.Writer, server string, caps imap.CapSet, hidden *capability.Filter) {
+func compareFeatures(w io.Writer, server string, caps imap.CapSet, c *config.Config) {
+	hidden := capability.NewFilter(c.IMAP.HideCapabilities)
+	emulateUTF8 := c.Upstreams[0].EmulateUTF8 // a quick start has one backend
 	var text bytes.Buffer
 	var absent []string
 	fmt.Fprintf(&text, "\nStarling adds to %s:\n", server)
-	for _, f := range upstream.Features(caps) {
+	for _, f := range upstream.Features(caps, emulateUTF8) {
 		name := upstreamcheck.FeatureName(f, caps, hidden)
 		switch {
 		case name == "":

@@ -92,10 +92,6 @@ func TestManualExamples(t *testing.T) {
 func TestHarmlessExamples(t *testing.T) {
 	for _, page := range manualPages(t) {
 		for _, block := range docstest.Blocks(t, page) {
-			upstreams := strings.Count("\n"+block.Text, "\n[[upstream]]\n")
-			if strings.Count(block.Text, "keep_separator = true") < upstreams {
-				t.Errorf("%s:%d: without keep_separator, nested mailboxes get other names", page, block.Line)
-			}
 			isHAProxy := strings.Contains(block.Text, "mode tcp") && strings.Contains(block.Text, ":993")
 			if isHAProxy && !strings.Contains(block.Text, "option redispatch") {
 				t.Errorf("%s:%d: without option redispatch, clients fail while a node stops", page, block.Line)

@@ -9,7 +9,7 @@ import (
 
 // These keys concern only the clients whose commands Starling runs.
 var (
-	trackingUpstreamKeys = strings.Fields("share_addresses trust")
+	trackingUpstreamKeys = strings.Fields("share_addresses trust emulate_utf8")
 	// watchingUpstreamKeys also concern the connections of watches.
 	watchingUpstreamKeys = strings.Fields(`idle prefer_notify compress connections watchers max_idle check_after
 		check_timeout response_timeout write_timeout max_response max_value max_memory max_skip max_depth max_items`)

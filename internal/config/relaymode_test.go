@@ -10,15 +10,25 @@ import (
 
 const relayTable = "[store]\nkind = 'none'\n[[upstream]]\nname = 'a'\naddress = '127.0.0.1:1'\nusers = ['*']\n"
 
+func TestDefaultNamesAreTheBackends(t *testing.T) {
+	c, err := Parse("", []byte(relayTable))
+	if err != nil {
+		t.Fatal(err)
+	}
+	if u := c.Upstreams[0]; !u.KeepSeparator || u.EmulateUTF8 {
+		t.Errorf("got keep_separator = %v and emulate_utf8 = %v", u.KeepSeparator, u.EmulateUTF8)
+	}
+}
+
 func TestRelayNeedsSeparator(t *testing.T) {
-	_, err := Parse("", []byte(relayTable+"mode = 'relay'"))
-	if err == nil || !strings.Contains(err.Error(), "needs keep_separator = true") {
+	_, err := Parse("", []byte(relayTable+"mode = 'relay'\nkeep_separator = false"))
+	if err == nil || !strings.Contains(err.Error(), "keep_separator = false") {
 		t.Errorf("got %v, want a fault that names keep_separator", err)
 	}
 }
 
 func TestUnusedByRelay(t *testing.T) {
-	const relay = "mode = 'relay'\nkeep_separator = true\n"
+	const relay = "mode = 'relay'\n"
 	const tuning = "trust = '5m'\nconnections = 9\nlogin_burst = 7\n[proxy]\ncache_size = '1MiB'\n[imap]\nappend_limit = '1MiB'\nkeepalive = '1m'\n"
 	const master = "login = 'master'\nmaster_user = 'boss'\nmaster_password = 'secret'\n"
 	for text, want := range map[string][]string{
@@ -29,8 +39,9 @@ func TestUnusedByRelay(t *testing.T) {
 			`upstream[0].master_password has no effect on clients with mode = "relay", only on watches`,
 			`imap.submission_users has no effect with mode = "relay"`,
 		},
-		relay:  nil,
-		tuning: nil,
+		relay + "emulate_utf8 = true": {`upstream[0].emulate_utf8 has no effect with mode = "relay"`},
+		relay:                         nil,
+		tuning:                        nil,
 		relay + tuning: {
 			`upstream[0].trust has no effect with mode = "relay"`,
 			`upstream[0].connections has no effect on clients with mode = "relay", only on watches`,

@@ -20,7 +20,7 @@ type Upstream struct {
 	Address string `toml:"address"`
 	// How IMAP is proxied. With `track`, Starling interprets each command and runs it on
 	// connections that clients share. With `relay`, each client gets its own connection, and
-	// commands pass unchanged after the login; this requires `keep_separator`. See
+	// commands pass unchanged after the login. See
 	// docs/guides/proxy.md#choose-a-mode.
 	Mode string `toml:"mode" default:"track" oneof:"track relay"`
 	// The name of an `auth.source` that knows each user's account and server, and verifies the
@@ -70,12 +70,17 @@ type Upstream struct {
 	// `"bob"`, `"*@example.org"` or `"*"`. The first table that matches is used. Backends take
 	// precedence over the built-in store, except for the users in `proxy.local`.
 	Users []string `toml:"users" required:"yes"`
-	// Whether clients see the backend's own hierarchy separator instead of `/`. Turn it on in a new
-	// installation, so that mailboxes have the same names as on a direct connection. All nodes need
-	// the same value, and clients may download nested mailboxes again after a change. See
-	// docs/guides/direct-connections.md.
-	KeepSeparator bool `toml:"keep_separator"`
+	// Whether clients see the backend's own hierarchy separator. With `false`, they see `/`, which
+	// relay mode does not allow. All nodes need the same value, and clients may download nested
+	// mailboxes again after a change. See docs/guides/direct-connections.md.
+	KeepSeparator bool `toml:"keep_separator" default:"true"`
+	// Whether clients are offered UTF8=ACCEPT in tracking mode even if the backend lacks it. All nodes
+	// need the same value. After a change, Thunderbird takes folders with accents for new ones. See
+	// docs/guides/client-setup.md#folder-names-in-thunderbird.
+	EmulateUTF8 bool `toml:"emulate_utf8"`
 	// Whether Starling logs in to the backend with only the part of the name before the `@`.
+	// LMTP recipients lose their domain too, which stops Sieve's vacation replies. See
+	// docs/guides/protocols.md#system-users.
 	StripDomain bool `toml:"strip_domain"`
 	// Whether a client may log in as another user, through the authorization identity of
 	// AUTHENTICATE PLAIN, if the backend permits it. Never turn this on for a server that ignores

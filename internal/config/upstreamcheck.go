@@ -213,7 +213,7 @@ func (d *decoder) checkUpstream(key string, u *Upstream) {
 		d.fault(key+".keep_together", "%q needs servers, and names with their domains: no strip_domain", u.KeepTogether)
 	}
 	if u.Mode == ModeRelay && !u.KeepSeparator {
-		d.fault(key+".mode", "%q needs keep_separator = true: clients see the backend's own names of mailboxes", u.Mode)
+		d.fault(key+".mode", "%q cannot be combined with keep_separator = false: clients see the backend's own names of mailboxes", u.Mode)
 	}
 	if u.TLS == UpstreamNone {
 		d.checkClearText(key, u)

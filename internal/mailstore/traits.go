@@ -80,6 +80,9 @@ type Traits struct {
 	// DeletedUncounted means that Info.Counts has no Deleted and DeletedSize. Callers compute both
 	// from the flags and sizes of the messages.
 	DeletedUncounted bool
+	// NoUTF8 means that clients are not offered UTF8=ACCEPT (RFC 6855), and cannot enable it.
+	// The extension changes the spelling of names, by which Thunderbird identifies its folders.
+	NoUTF8 bool
 }
 
 // A Receiver replaces Messages.Receive for some accounts.

@@ -94,9 +94,9 @@ func TestNamesInStore(t *testing.T) {
 
 func TestEncodingOfNames(t *testing.T) {
 	for _, c := range []struct {
-		name          string
-		relayed, utf8 bool
-		want          bool
+		name         string
+		native, utf8 bool
+		want         bool
 	}{
 		{"Entwürfe", true, false, true},
 		{"R&D", true, false, true},
@@ -105,7 +105,7 @@ func TestEncodingOfNames(t *testing.T) {
 		{"Entwürfe", true, true, false},
 		{"Entwürfe", false, false, false},
 	} {
-		source := inventory{relayed: c.relayed, boxes: []imapimport.Mailbox{{Name: c.name, LocalName: c.name, Path: c.name, UTF8: c.utf8}}}
+		source := inventory{nativeUTF8: c.native, boxes: []imapimport.Mailbox{{Name: c.name, LocalName: c.name, Path: c.name, UTF8: c.utf8}}}
 		imported, _ := source.asImported() // one name cannot collide
 		if got := compare(source, imported).changesNames(); got != c.want {
 			t.Errorf("%+v: got %v, want %v", c, got, c.want)

@@ -107,6 +107,7 @@ func routingSettings(c *config.Config) map[string]string {
 		settings[key+"lookup"] = u.Lookup
 		settings[key+"strip_domain"] = strconv.FormatBool(u.StripDomain)
 		settings[key+"keep_separator"] = strconv.FormatBool(u.KeepSeparator)
+		settings[key+"emulate_utf8"] = strconv.FormatBool(u.EmulateUTF8)
 		if u.Address != "" {
 			settings[key+"address"] = sortedWords(strings.Fields(u.HostPort()))
 		}

@@ -16,6 +16,9 @@ func TestRoutingSettings(t *testing.T) {
 		"address = 'b.example.org'\nusers = ['*@x', '*@y']\n":                          false,
 		"address = 'a.example.org'\nusers = ['*@x']\n":                                 false,
 		"address = 'a.example.org'\nusers = ['*@x', '*@y']\nstrip_domain = true\n":     false,
+		"address = 'a.example.org'\nusers = ['*@x', '*@y']\nkeep_separator = true\n":   true,
+		"address = 'a.example.org'\nusers = ['*@x', '*@y']\nkeep_separator = false\n":  false,
+		"address = 'a.example.org'\nusers = ['*@x', '*@y']\nemulate_utf8 = true\n":     false,
 	} {
 		if got := settings(keys); (got == usual) != same {
 			t.Errorf("%q: %s", keys, got)

@@ -72,6 +72,7 @@ func revision(u config.Upstream) string {
 func relayedSettings(u config.Upstream) config.Upstream {
 	u.Plaintext = false // it only permits the value of TLS
 	u.ShareAddresses = false
+	u.EmulateUTF8 = false
 	u.SendProxy = slices.DeleteFunc(slices.Clone(u.SendProxy), func(service string) bool { return service != config.ProtocolIMAP })
 	if len(u.SendProxy) == 0 {
 		u.SendProxy = nil
@@ -139,6 +140,7 @@ func (p *Proxy) serverOptions(u *config.Upstream, common *config.Proxy, dialer *
 		},
 		Compress:      u.Compress,
 		KeepDelimiter: u.KeepSeparator,
+		EmulateUTF8:   u.EmulateUTF8,
 		Relayed:       u.Mode == config.ModeRelay,
 	}
 	o.Forward = u.ForwardAddress

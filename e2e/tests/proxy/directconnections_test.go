@@ -29,7 +29,7 @@ func TestDirectConnections(t *testing.T) {
 			proxy, err := node.New(e2e.Binary, t.TempDir(), node.Settings{
 				"store":    {"kind": "none"},
 				"imap":     {"plaintext_auth": "always"},
-				"upstream": {"mail": map[string]any{"address": server.IMAP, "tls": "none", "users": []string{"*"}}},
+				"upstream": {"mail": map[string]any{"address": server.IMAP, "tls": "none", "users": []string{"*"}, "keep_separator": false}},
 			})
 			e2e.Must(t, err)
 			e2e.Serve(t, proxy)

@@ -48,8 +48,13 @@ var featureRows = []featureRow{
 		emulation: "clients see changes that are made through Starling at once",
 	},
 	{
-		name:      "ENABLE, ESEARCH, ID, LIST-EXTENDED, LIST-STATUS, LITERAL+, SASL-IR, SEARCHRES, UNSELECT, UTF8=ACCEPT",
+		name:      "ENABLE, ESEARCH, ID, LIST-EXTENDED, LIST-STATUS, LITERAL+, SASL-IR, SEARCHRES, UNSELECT",
 		emulation: "available with every backend",
+	},
+	{
+		name:    string(imap.CapUTF8Accept),
+		native:  []imap.Cap{imap.CapUTF8Accept},
+		without: "clients encode mailbox names in modified UTF-7",
 	},
 	{
 		name:      "SORT",
@@ -205,10 +210,13 @@ func missingAbilities(has func(imap.Cap) bool) mailstore.Ability {
 }
 
 // Features lists all features that depend on the server, and says how clients get them. caps are
-// the server's capabilities after login.
-func Features(caps imap.CapSet) []Feature {
+// the server's capabilities after login. For emulateUTF8, see ServerOptions.
+func Features(caps imap.CapSet, emulateUTF8 bool) []Feature {
 	var list []Feature
 	for _, r := range featureRows {
+		if emulateUTF8 && r.name == string(imap.CapUTF8Accept) {
+			r.emulation = "because of emulate_utf8 = true"
+		}
 		f := Feature{Name: r.name, How: r.support(caps.Has)}
 		switch f.How {
 		case Emulated:
@@ -238,7 +246,7 @@ func absenceNote(feature string, missing []string) string {
 // FeaturesAt is like Features for the server of a connection that has logged in, and has enabled
 // QRESYNC if possible. It leaves out the capabilities that accounts do not use, although the server
 // announces them. idle is whether the configuration allows IDLE and NOTIFY.
-func FeaturesAt(ctx context.Context, c *imapclient.Conn, idle bool) ([]Feature, error) {
+func FeaturesAt(ctx context.Context, c *imapclient.Conn, idle, emulateUTF8 bool) ([]Feature, error) {
 	lasting, err := lastingIDs(ctx, c)
 	if err != nil {
 		return nil, err
@@ -254,7 +262,7 @@ func FeaturesAt(ctx context.Context, c *imapclient.Conn, idle bool) ([]Feature, 
 		unused[imap.CapIdle] = "the backend is polled, because of idle = false"
 		unused[imap.CapNotify] = unused[imap.CapIdle]
 	}
-	list := Features(c.Caps())
+	list := Features(c.Caps(), emulateUTF8)
 	for i, row := range featureRows {
 		for _, needed := range row.native {
 			if list[i].How != Native || unused[needed] == "" {

@@ -38,7 +38,7 @@ func TestFeatures(t *testing.T) {
 			t.Errorf("%s: lacks %b, want %b", name, got, c.lacks)
 		}
 		got := map[string]How{}
-		for _, f := range Features(c.caps) {
+		for _, f := range Features(c.caps, false) {
 			got[f.Name] = f.How
 			if f.How != Native && f.Note == "" {
 				t.Errorf("%s: %s has no note", name, f.Name)
@@ -47,6 +47,32 @@ func TestFeatures(t *testing.T) {
 		for feature, how := range c.want {
 			if got[feature] != how {
 				t.Errorf("%s: %s is %q, want %q", name, feature, got[feature], how)
+			}
+		}
+	}
+}
+
+// TestUTF8FollowsServer: the account, and the list of features, have UTF8=ACCEPT under the same conditions.
+func TestUTF8FollowsServer(t *testing.T) {
+	for _, test := range []struct {
+		announced imap.Cap
+		emulate   bool
+		want      How
+	}{
+		{imap.CapEnable, false, Absent},
+		{imap.CapIMAP4rev2, false, Absent},
+		{imap.CapEnable, true, Emulated},
+		{imap.CapUTF8Accept, false, Native},
+		{imap.CapUTF8Accept, true, Native},
+		{imap.CapUTF8Only, false, Native}, // RFC 6855 §6
+	} {
+		sess := session{caps: capSet(test.announced), server: &server{o: ServerOptions{EmulateUTF8: test.emulate}}}
+		if got := sess.offersUTF8(); got != (test.want != Absent) {
+			t.Errorf("%+v: the extension is offered: %v", test, got)
+		}
+		for _, f := range Features(sess.caps, test.emulate) {
+			if f.Name == string(imap.CapUTF8Accept) && f.How != test.want {
+				t.Errorf("%+v: the feature is %s", test, f.How)
 			}
 		}
 	}

@@ -52,6 +52,8 @@ type ServerOptions struct {
 	Compress bool
 	// KeepDelimiter shows clients the server's hierarchy delimiter instead of "/".
 	KeepDelimiter bool
+	// EmulateUTF8 offers clients UTF8=ACCEPT even if the server lacks it.
+	EmulateUTF8 bool
 	// Relayed means that clients log in by Relays, so that the Store only watches their mailboxes.
 	Relayed bool
 }

@@ -228,6 +228,7 @@ func (s *Store) Traits(account mailbox.AccountID) mailstore.Traits {
 	return mailstore.Traits{
 		Lacks:            sess.lacks(),
 		Late:             true,
+		NoUTF8:           !sess.offersUTF8(),
 		DeletedUncounted: true,
 		Namespaces:       sess.spaces,
 		AppendLimit:      sess.appendLimit(),
@@ -260,6 +261,13 @@ func (sess *session) lacks() mailstore.Ability {
 		}
 		return sess.can(c)
 	})
+}
+
+// offersUTF8 reports whether clients get UTF8=ACCEPT. Starling converts the names itself, so a client
+// that has enabled the extension can stay if the server loses it.
+func (sess *session) offersUTF8() bool {
+	emulates := sess.server != nil && sess.server.o.EmulateUTF8
+	return emulates || sess.can(imap.CapUTF8Accept)
 }
 
 // idles reports whether watchers may use IDLE.

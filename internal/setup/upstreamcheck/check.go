@@ -40,7 +40,6 @@ type check struct {
 	serverName      string // from the answer to ID
 	idles, notifies bool   // the server accepts IDLE and NOTIFY
 	advised, warned bool
-	utf8Differs     bool     // see compareUTF8
 	working         []string // protocols
 	faults          []string
 }
@@ -137,13 +136,8 @@ func (k *check) verdict() string {
 		result = "works, but see the warning above"
 	case k.advised:
 		result = "works, but see the advice above"
-	case k.utf8Differs:
-		result = "works"
 	default:
 		result = "all is well"
-	}
-	if k.utf8Differs {
-		result += "; before the first client connects, see the note on UTF8=ACCEPT"
 	}
 	return strings.Join(k.working, ", ") + ": " + result
 }
@@ -213,7 +207,8 @@ func (k *check) logIn(ctx context.Context, c *imapclient.Conn, auth imapclient.A
 	if imapclient.LoginRefused(err) {
 		text := fmt.Sprintf("%s: login %s was refused: %s", k.upstream.Name, as, k.explain(err))
 		if strings.Contains(k.route.LoginName, "@") && k.upstream.Login != config.LoginOAuth {
-			text += " (if the backend knows its users without a domain, set strip_domain)"
+			text += " (if the backend knows its users without a domain, set auth_username_format in Dovecot, or strip_domain: " +
+				"docs/guides/protocols.md#system-users)"
 		}
 		return &Failure{Text: text, LoginRefused: true}
 	}
@@ -258,7 +253,7 @@ func (k *check) abilities(ctx context.Context, c *imapclient.Conn) error {
 		k.say("features", "clients get the backend's own extensions (relay mode)")
 		return nil
 	}
-	features, err := upstream.FeaturesAt(ctx, c, k.upstream.Idle)
+	features, err := upstream.FeaturesAt(ctx, c, k.upstream.Idle, k.upstream.EmulateUTF8)
 	if err != nil {
 		return err
 	}
@@ -305,10 +300,6 @@ func (k *check) mailboxes(ctx context.Context, c *imapclient.Conn) error {
 		more = " or more"
 	}
 	k.say("mailboxes", "%d%s, with the hierarchy separator %q", count, more, delimiter)
-	if delimiter != "" && delimiter != "/" && !k.upstream.KeepSeparator {
-		k.say("", "without keep_separator = true, clients of the proxy see \"/\" instead (docs/guides/direct-connections.md)")
-	}
-	k.compareUTF8(c.Caps())
 	if !c.Caps().Has(imap.CapNamespace) {
 		return nil
 	}

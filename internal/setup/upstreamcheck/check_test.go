@@ -11,6 +11,7 @@ import (
 
 	"github.com/emersion/go-imap/v2"
 
+	"github.com/starling-mail/starling/internal/config"
 	"github.com/starling-mail/starling/internal/format/capability"
 	"github.com/starling-mail/starling/internal/proxy"
 	"github.com/starling-mail/starling/internal/proxy/upstream"
@@ -50,6 +51,18 @@ func TestAdviceOnSilentService(t *testing.T) {
 		advice := adviceOf(func(k *check) { k.reportTrial("pop3", proxy.Trial{Address: "backend:993"}, "", err) })
 		if strings.Contains(advice, "pop3 in the [[upstream]] has the wrong port") != want {
 			t.Errorf("advice after %q: %q", err, advice)
+		}
+	}
+}
+
+func TestNoteOnStrippedRecipient(t *testing.T) {
+	for _, strips := range []bool{false, true} {
+		var said string
+		k := &check{upstream: &config.Upstream{StripDomain: strips}}
+		k.opts.Report = func(s Step) { said += s.Text }
+		k.noteStrippedRecipient()
+		if strings.Contains(said, "vacation") != strips || k.advised {
+			t.Errorf("strip_domain = %v: got %q", strips, said)
 		}
 	}
 }

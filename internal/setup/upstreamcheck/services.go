@@ -41,6 +41,7 @@ func (k *check) services(ctx context.Context) {
 		trial, err := k.router.TryDelivery(ctx, k.opts.Login.Name, k.route.Address, hostname)
 		k.reportTrial(config.ProtocolLMTP, trial, "accepts the recipient; no message was sent", err)
 		k.checkRecipientDomain(ctx, hostname, err)
+		k.noteStrippedRecipient()
 	}
 	isPool := len(k.target.Upstream.Servers) > 1 // k.upstream has only the user's server
 	if isPool && k.upstream.LMTP == "" {
@@ -60,7 +61,8 @@ func (k *check) refusesRightPassword(err error) bool {
 // checkRecipientDomain finds a backend that knows its users only without their domain, as with system
 // users. Their logins work, but an MTA always names a domain. refusal is the result for the login name.
 func (k *check) checkRecipientDomain(ctx context.Context, hostname string, refusal error) {
-	const remedy = "set strip_domain = true in the [[upstream]], or auth_username_format = %Ln in Dovecot"
+	const remedy = "set auth_username_format in Dovecot, or strip_domain = true in the [[upstream]] " +
+		"(docs/guides/protocols.md#system-users)"
 	name := k.opts.Login.Name
 	hasDomain := strings.Contains(name, "@")
 	switch {
@@ -74,6 +76,17 @@ func (k *check) checkRecipientDomain(ctx context.Context, hostname string, refus
 				"unless the backend knows that domain. For system users, %s", name, hostname, remedy)
 		}
 	}
+}
+
+// noteStrippedRecipient names the cost of strip_domain. It is no advice, because many sites need the key.
+func (k *check) noteStrippedRecipient() {
+	if !k.upstream.StripDomain {
+		return
+	}
+	k.say("note", "strip_domain also removes the domain from LMTP recipients, so Sieve sends no vacation replies, "+
+		"and filters on the envelope stop matching")
+	k.say("", "one server with one domain can use Dovecot's auth_username_format instead; pools, migrations, lookups "+
+		"and several domains need strip_domain (docs/guides/protocols.md#system-users)")
 }
 
 // isUnknownRecipient reports whether err is the usual reply for an unknown user (RFC 5321 §4.2.3).
