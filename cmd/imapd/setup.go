@@ -37,6 +37,14 @@ Without --acme, --cert or a certificate from certbot, clients get a self-signed 
 For a cluster, pass --join on every node, --new-cluster on the first node, and --cluster-key
 on the others.
 
+With --mta, the node accepts mail from these machines by LMTP, and passes it to the backend, so
+that new mail appears at once. Together with --domain, it serves only that domain. With
+--balancer, it expects the PROXY protocol from these machines, and answers their health checks
+on port 8993. The command prints the lines for Dovecot, Postfix and HAProxy.
+
+A new proxy in front of Courier gets relay mode, unless you give --mode. The keys of an old file
+that decide on folder names are kept: keep_separator, emulate_utf8, and a hidden UTF8=ACCEPT.
+
 Without --upstream, Starling keeps the mail itself. The command adds the first
 administrator, and prints DNS records and the settings of Postfix. Existing users are kept.
 An existing configuration is kept if it has the same names, data directory and certificate.`,
@@ -44,6 +52,7 @@ An existing configuration is kept if it has the same names, data directory and c
   imapd setup --upstream 192.0.2.5 --upstream-ca ca.pem --upstream-name dovecot.internal
   imapd setup --upstream dovecot.example.org --join 192.0.2.11,192.0.2.12 --new-cluster
   imapd setup --upstream dovecot.example.org --join 192.0.2.11,192.0.2.12 --cluster-key cluster.keys
+  imapd setup --upstream dovecot.example.org --domain example.org --mta 192.0.2.25 --balancer 192.0.2.10
   imapd setup mail.example.org
   imapd setup mail.example.org --acme
   imapd setup mail.example.org --console
@@ -104,6 +113,11 @@ func proxySetupFlags(p *setup.ProxyOptions) *pflag.FlagSet {
 	f.BoolVar(&p.NoCheck, "no-check", false, "do not connect to the backend")
 	f.StringVar(&p.ListenIMAP, "listen-imap", ":143", "`address` of the proxy for clients with STARTTLS")
 	f.StringVar(&p.ListenIMAPS, "listen-imaps", ":993", "`address` of the proxy for clients with TLS")
+	f.StringSliceVar(&p.MTA, "mta", nil, "IP `addresses` or networks of the MTAs that deliver through the proxy, separated by commas")
+	f.Uint16Var(&p.BackendLMTPPort, "upstream-lmtp", 0, "with --mta: LMTP `port` of the backend (default 24)")
+	f.StringVar(&p.ListenLMTP, "listen-lmtp", "",
+		"with --mta: `address` of the proxy for LMTP (default :24, or :2424 if the backend has port 24 on a node's machine)")
+	f.StringSliceVar(&p.Balancer, "balancer", nil, "IP `addresses` or networks of the load balancers, separated by commas")
 	f.StringSliceVar(&p.Join, "join", nil, "`addresses` of all proxy nodes of a cluster, separated by commas")
 	f.BoolVar(&p.NewCluster, "new-cluster", false, "create the cluster key, on the first node")
 	f.StringVar(&p.KeySource, "cluster-key", "", "`file` with the first node's cluster key; - is standard input")

@@ -18,6 +18,21 @@ const relayAdvice = `For a hosted provider we recommend --mode relay, which is m
 Clients then talk to the provider's server unchanged, each on its own connection. The cost:
 the provider's limits of connections, and its disconnections, reach the clients.`
 
+// chooseMode chooses relay mode for Courier, whose UIDs can change if it is polled. A proxy that
+// exists already keeps its mode. chooseMode must follow checkServer.
+func (p *proxySetup) chooseMode(old previousConfig) error {
+	if p.Upstream.Mode != "" || !p.isCourier {
+		return nil
+	}
+	if old.isProxy {
+		p.Upstream.Mode = old.mode
+		_, err := p.parse()
+		return err
+	}
+	p.Upstream.Mode = config.ModeRelay
+	return p.reportf("The backend is Courier, so the proxy uses relay mode (docs/guides/proxy-backends.md#courier); --mode track overrides this")
+}
+
 // modeAdvice returns the recommendation for a backend whose mode the administrator has not chosen,
 // or "".
 func modeAdvice(u *config.Upstream) string {

@@ -137,13 +137,11 @@ func (q *Quickstart) createProxy(ctx context.Context, wanted config.Upstream) er
 	if err != nil {
 		return err
 	}
-	isNew := !exists(q.ConfigFile())
-	return q.createData(text.Bytes(), func() error { return q.tryUpstream(ctx, &wanted, isNew) })
+	return q.createData(text.Bytes(), func() error { return q.tryUpstream(ctx, &wanted) })
 }
 
-// tryUpstream connects to the wanted server, which must be the configured backend. It adapts a new
-// configuration to this server.
-func (q *Quickstart) tryUpstream(ctx context.Context, wanted *config.Upstream, isNew bool) error {
+// tryUpstream connects to the wanted server, which must be the configured backend.
+func (q *Quickstart) tryUpstream(ctx context.Context, wanted *config.Upstream) error {
 	address := wanted.Address
 	c, err := q.LoadConfig()
 	if err != nil {
@@ -172,9 +170,6 @@ func (q *Quickstart) tryUpstream(ctx context.Context, wanted *config.Upstream, i
 	caps := server.Caps()
 	if caps.Has(imap.CapLoginDisabled) && !caps.Has("AUTH=PLAIN") && caps.Has("AUTH=XOAUTH2") {
 		return fmt.Errorf("%s accepts only OAuth tokens: add --oauth with your user name (docs/guides/oauth.md)", address)
-	}
-	if isNew && server.IsDovecot() && u.Mode != config.ModeRelay {
-		return q.hideUTF8()
 	}
 	return nil
 }

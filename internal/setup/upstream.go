@@ -22,6 +22,7 @@ import (
 	"github.com/starling-mail/starling/internal/network/cafile"
 	"github.com/starling-mail/starling/internal/network/hostport"
 	"github.com/starling-mail/starling/internal/proxy"
+	"github.com/starling-mail/starling/internal/proxy/courier"
 	"github.com/starling-mail/starling/internal/proxy/imapclient"
 	"github.com/starling-mail/starling/internal/setup/upstreamcheck"
 )
@@ -127,6 +128,8 @@ func (p *proxySetup) checkServer(ctx context.Context) error {
 		return fmt.Errorf("%s\nNothing was changed", p.explain(imapclient.ErrLoginDisabled))
 	}
 	p.IsDovecot = c.IsDovecot()
+	p.isCourier = courier.IsGreeting(c.Greeting())
+	p.backendIP = hostport.Host(c.Remote().String())
 	p.Source = hostport.Host(c.Local().String())
 	if lost := upstreamcheck.LostMechanisms(&p.Upstream, c.Caps()); lost != "" {
 		p.warnf("%s", lost)

@@ -74,6 +74,7 @@ systemctl() {
 	imapd copy-certificates
 	setpriv --reuid=imapd --regid=imapd --clear-groups --inh-caps=+net_bind_service \
 		--ambient-caps=+net_bind_service imapd serve </dev/null >>"$SITE/log" 2>&1 &
+	echo $! >/run/imapd.pid
 }
 ssh() {
 	shift
