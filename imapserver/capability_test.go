@@ -4,21 +4,29 @@ import (
 	"slices"
 	"strings"
 	"testing"
+	"testing/synctest"
 
 	"github.com/starling-mail/starling/imapserver"
 	"github.com/starling-mail/starling/internal/mailstore"
+	"github.com/starling-mail/starling/internal/testsupport/testwait"
 )
 
 // TestAccountWithoutUTF8: a client that enables the extension unasked must get the same names.
 func TestAccountWithoutUTF8(t *testing.T) {
 	for _, lacks := range []bool{false, true} {
-		c := openUpstream(t, &fakeUpstream{backend: mailstore.Traits{NoUTF8: lacks}})
-		for _, command := range []string{"CAPABILITY", "ENABLE UTF8=ACCEPT"} {
-			got := strings.Join(c.ok(command), " ")
-			if strings.Contains(got, "UTF8=ACCEPT") == lacks {
-				t.Errorf("NoUTF8 = %v: %s gets %q", lacks, command, got)
+		synctest.Test(t, func(t *testing.T) {
+			testwait.LimitBubble(t)
+			store := &fakeUpstream{backend: mailstore.Traits{NoUTF8: lacks}}
+			conn := serveUpstream(t, store, imapserver.DefaultSettings()).Connect()
+			for _, command := range []string{"LOGIN alice secret", "CAPABILITY", "ENABLE UTF8=ACCEPT"} {
+				conn.Send(". " + command + "\r\n")
+				synctest.Wait()
+				got := conn.Received()
+				if !strings.Contains(got, ". OK") || strings.Contains(got, "UTF8=ACCEPT") == lacks {
+					t.Errorf("NoUTF8 = %v: %s gets %q", lacks, command, got)
+				}
 			}
-		}
+		})
 	}
 }
 

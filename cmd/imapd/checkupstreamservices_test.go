@@ -75,7 +75,7 @@ func TestCheckUpstreamTriesEachProtocol(t *testing.T) {
 		{"submission", smtp("DSN"), 0, `advice .*XCLIENT.*smtpd_authorized_xclient_hosts.*\nverdict .*but see the advice`},
 		{"lmtp", lmtp("250 ok"), 0, `verdict +imap, lmtp: all is well\n$`},
 		{"lmtp", lmtp("550 5.1.1 unknown"), exitFaults, `lmtp +\S+ fails: 550 .*\nverdict +lmtp does not work`},
-		{"lmtp", systemUsers, 0, `advice +LMTP accepts ada, but refuses ada@.*strip_domain.*auth_username_format.*\nverdict .*but see the advice`},
+		{"lmtp", systemUsers, 0, `advice +LMTP accepts ada, but refuses ada@.*auth_username_format.*strip_domain.*\nverdict .*but see the advice`},
 		{"pop3", pop3, exitFaults, `pop3 +\S+ fails: .*no storage`},
 		{"managesieve", freeAddr(t), exitFaults, `managesieve +\S+ fails: .*connection refused`},
 	} {

@@ -44,7 +44,7 @@ func TestProxyClients(t *testing.T) {
 func TestRelayThunderbird(t *testing.T) {
 	e2e.Need(t, "python3", "thunderbird")
 	t.Parallel()
-	f := e2e.StartProxies(t, 2, dovecot.Config{}, map[string]any{"mode": "relay", "keep_separator": true}, nil)
+	f := e2e.StartProxies(t, 2, dovecot.Config{}, map[string]any{"mode": "relay"}, nil)
 	other := f.Nodes[1].IMAP
 	e2e.Thunderbird(t, "--imap", f.Nodes[0].IMAP, "deliver", other, "seen", other, "expunge", other, "deliver", other, "read")
 }

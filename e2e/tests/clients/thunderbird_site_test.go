@@ -50,7 +50,7 @@ func startProxySite(t *testing.T, mode, gracePeriod string) *proxySite {
 	s.second = e2e.StartDovecot(t, dovecot.Config{Master: siteMaster, NoSync: true}, e2e.User)
 	s.home = s.pool[0]
 
-	imap, second := settingsFromSetup(t, s.second.IMAP, mode)
+	second := upstreamFromSetup(t, s.second.IMAP, mode)
 	second["forward_address"] = true // the default, for reload
 	pool := maps.Clone(second)
 	delete(pool, "address")
@@ -63,7 +63,6 @@ func startProxySite(t *testing.T, mode, gracePeriod string) *proxySite {
 		"tls":      {"certificates": []map[string]any{{"cert": certificate, "key": key}}},
 		"store":    {"kind": "none"},
 		"auth":     {"default_domain": "example.org"},
-		"imap":     imap,
 		"upstream": {"pool": pool, "second": second},
 		"director": {"voters": []string{"n1", "n2", "n3"}},
 	}}
@@ -79,20 +78,17 @@ func startProxySite(t *testing.T, mode, gracePeriod string) *proxySite {
 	return s
 }
 
-// settingsFromSetup returns the tables [imap] and [[upstream]] that "imapd setup" writes for a backend.
-func settingsFromSetup(t *testing.T, backend, mode string) (imap, upstream map[string]any) {
+// upstreamFromSetup returns the table [[upstream]] that "imapd setup" writes for a backend.
+func upstreamFromSetup(t *testing.T, backend, mode string) map[string]any {
 	dir := t.TempDir()
 	file := filepath.Join(dir, "config.toml")
 	e2e.Run(t, e2e.Binary, "setup", "imap.example.org", "--config", file, "--data", dir, "--mode", mode,
 		"--upstream", backend, "--upstream-tls", "none", "--listen-imap", e2e.FreeOn(t, 1), "--listen-imaps", e2e.FreeOn(t, 1))
-	var written struct {
-		IMAP     map[string]any
-		Upstream []map[string]any
-	}
+	var written struct{ Upstream []map[string]any }
 	_, err := toml.DecodeFile(file, &written)
 	e2e.Must(t, err)
 	delete(written.Upstream[0], "name")
-	return written.IMAP, written.Upstream[0]
+	return written.Upstream[0]
 }
 
 func (s *proxySite) administer(args ...string) { e2e.Administer(s.t, s.serving, "", args...) }

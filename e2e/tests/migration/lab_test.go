@@ -71,6 +71,7 @@ func startLabWith(t *testing.T, size int, users []string, more, server map[strin
 		}
 		d := e2e.StartDovecot(t, c, users...)
 		keys := map[string]any{"address": d.IMAP, "tls": "none", "lmtp": d.LMTP, "pop3": d.POP3, "users": []string{pattern}}
+		keys["keep_separator"] = false // clients see "/", as in the built-in store
 		maps.Copy(keys, more)
 		l.dovecots[name] = d
 		upstreams[name] = keys
@@ -79,6 +80,9 @@ func startLabWith(t *testing.T, size int, users []string, more, server map[strin
 	settings["upstream"] = upstreams
 	settings["server"] = server
 	settings["imap"] = map[string]any{"max_per_address": 1000}
+	if more["mode"] != "relay" { // Dovecot 2.3 lacks it, unlike the built-in store
+		settings["imap"]["hide_capabilities"] = []string{"UTF8=ACCEPT"}
+	}
 	settings["auth"] = map[string]any{"admin_login": true, "password_hash": "scram-sha-256"}
 	l.plan = e2e.Plan{Repair: "2s", Spots: e2e.LoopbackSpots(t, size), Settings: settings}
 	l.nodes = l.plan.Start(t) // adds the test's user

@@ -42,8 +42,12 @@ func TestDescribe(t *testing.T) {
 		"attachments": [{"name": "Pläne.pdf", "type": "application/pdf", "size": 5}]}`), &want))
 	for _, name := range []string{local, watched, open} {
 		c := e2e.LoginAt(t, n.IMAP, name)
+		folder := "Work.2026" // events have "/" for every separator
+		if name == local {
+			folder = "Work/2026"
+		}
 		if name != watched {
-			e2e.Must(t, c.Create("Work/2026", nil).Wait())
+			e2e.Must(t, c.Create(folder, nil).Wait())
 		}
 		_, err := c.Select("INBOX", nil).Wait()
 		e2e.Must(t, err)
@@ -65,7 +69,7 @@ func TestDescribe(t *testing.T) {
 		// On a backend, an unread copy within seconds looks like a filter's.
 		read := &imap.StoreFlags{Op: imap.StoreFlagsAdd, Silent: true, Flags: []imap.Flag{imap.FlagSeen}}
 		e2e.Must(t, c.Store(imap.UIDSetNum(1), read, nil).Close())
-		_, err = c.Copy(imap.UIDSetNum(1), "Work/2026").Wait()
+		_, err = c.Copy(imap.UIDSetNum(1), folder).Wait()
 		e2e.Must(t, err)
 		copied := described.Await(t, 1, "the copy of "+name, func(n e2e.Notice) bool { return n.User == name && n.Mailbox == "Work/2026" })
 		if copied.Message["arrived"] != false || copied.Subject() != want["subject"] {

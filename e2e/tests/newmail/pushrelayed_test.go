@@ -17,7 +17,7 @@ func TestApplePushRelayed(t *testing.T) {
 	t.Parallel()
 	p, push := e2e.PushTo(t, 300*24*time.Hour)
 	d := e2e.StartDovecot(t, dovecot.Config{Master: "master"}, "ada")
-	keys := map[string]any{"mode": "relay", "keep_separator": true, "login": "master", "master_user": "master", "master_password": e2e.Password}
+	keys := map[string]any{"mode": "relay", "login": "master", "master_user": "master", "master_password": e2e.Password}
 	n := e2e.NewProxyNode(t, d, node.Settings{"push": push}, keys)
 	e2e.Serve(t, n)
 	e2e.AwaitPushGroup(t, n)

@@ -24,7 +24,7 @@ func TestRelayedBridge(t *testing.T) {
 	d := provider.StartDovecot(dovecot.Config{Users: []string{e2e.User}}, nil)
 	hooks, dir := e2e.NewNoticeLog(t, "127.0.0.1"), t.TempDir()
 	settings := grantSettings(provider, d)
-	maps.Copy(settings["upstream"]["cloud"].(map[string]any), map[string]any{"mode": "relay", "keep_separator": true})
+	maps.Copy(settings["upstream"]["cloud"].(map[string]any), map[string]any{"mode": "relay"})
 	settings["webhook"] = map[string]any{"all": hooks.Table(true, "messages.added", "watch")}
 	settings["watch"] = map[string]any{"1": map[string]any{"users": []string{e2e.User}}}
 	n, err := node.New(e2e.Binary, t.TempDir(), settings)

@@ -210,7 +210,7 @@ func (a *account) unify(v values) {
 		}
 		v[1].list = slices.DeleteFunc(v[1].list, isMark)
 		v[1].sort()
-		if v[2].text == a.native {
+		if v[2].text == a.separator {
 			v[2].text = "/"
 		}
 		name = 3
@@ -237,5 +237,5 @@ func (a *account) rename(name *value) {
 	if strings.EqualFold(name.text, "INBOX") {
 		name.text = "INBOX"
 	}
-	name.text = strings.ReplaceAll(name.text, a.native, "/")
+	name.text = strings.ReplaceAll(name.text, a.separator, "/")
 }

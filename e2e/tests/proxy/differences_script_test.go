@@ -68,8 +68,7 @@ func readGroups() ([]commandGroup, error) {
 type account struct {
 	addr      string
 	user      string
-	separator string // as its clients see it
-	native    string // the server's own
+	separator string
 	clients   map[string]*talker
 }
 
@@ -140,7 +139,7 @@ func (a *account) do(s step) ([]string, error) {
 
 // expand replaces the variables in a command.
 func (a *account) expand(text string, c *talker) string {
-	return strings.NewReplacer("$/", a.separator, "$.", a.native, "$user", a.user, "$password", fmt.Sprintf("%q", e2e.Password),
+	return strings.NewReplacer("$/", a.separator, "$user", a.user, "$password", fmt.Sprintf("%q", e2e.Password),
 		"$plain", base64.StdEncoding.EncodeToString([]byte("\x00"+a.user+"\x00"+e2e.Password)),
 		"$uidvalidity", c.values["UIDVALIDITY"], "$modseq", c.values["HIGHESTMODSEQ"], "$url", c.values["URL"]).Replace(text)
 }

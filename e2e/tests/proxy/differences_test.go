@@ -61,8 +61,8 @@ func TestDifferences(t *testing.T) {
 				free <- struct{}{}
 				running.Go(func() {
 					defer func() { <-free }()
-					directly := &account{addr: addr, user: users[2*i], separator: server.separator, native: server.separator}
-					proxied := &account{addr: n.IMAP, user: users[2*i+1], separator: "/", native: server.separator}
+					directly := &account{addr: addr, user: users[2*i], separator: server.separator}
+					proxied := &account{addr: n.IMAP, user: users[2*i+1], separator: server.separator}
 					var err error
 					if found[i], err = compareAnswers(t, groups[0], g, directly, proxied); err != nil {
 						t.Errorf("%s: %v", g.title, err)
@@ -85,7 +85,7 @@ type difference struct{ command, facts, reason string }
 func compareAnswers(t *testing.T, fill, g commandGroup, directly, proxied *account) (found []difference, err error) {
 	defer directly.close()
 	defer proxied.close()
-	other := &account{addr: directly.addr, user: proxied.user, separator: directly.separator, native: directly.native}
+	other := &account{addr: directly.addr, user: proxied.user, separator: directly.separator}
 	defer other.close()
 	for _, s := range fill.steps {
 		for _, a := range []*account{directly, other} {

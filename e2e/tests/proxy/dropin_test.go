@@ -26,7 +26,7 @@ import (
 // ones of its backend.
 func dropInProxy(t *testing.T, address string, keys map[string]any) *node.Node {
 	t.Helper()
-	upstream := map[string]any{"address": address, "tls": "none", "users": []string{"*"}, "keep_separator": true}
+	upstream := map[string]any{"address": address, "tls": "none", "users": []string{"*"}}
 	maps.Copy(upstream, keys)
 	n, err := node.New(e2e.Binary, t.TempDir(), node.Settings{"store": {"kind": "none"}, "upstream": {"mail": upstream}})
 	e2e.Must(t, err)

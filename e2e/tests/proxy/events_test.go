@@ -34,7 +34,7 @@ func TestDeliveryEvents(t *testing.T) {
 					"all":       others.Table(true),
 					"messages":  others.Table(true, "messages"),
 				},
-			}, map[string]any{"mode": mode, "keep_separator": true, "lmtp": ":" + e2e.Port(d.LMTP)})
+			}, map[string]any{"mode": mode, "lmtp": ":" + e2e.Port(d.LMTP)})
 			e2e.Serve(t, n)
 			mta, err := e2e.DialLMTP(n.LMTP)
 			e2e.Must(t, err)

@@ -25,20 +25,24 @@ func TestPipelines(t *testing.T) {
 			addr := server.start(t, []string{"single", "pipelined"})
 			n := startProxyFor(t, server.name, addr)
 			commands := commandsForBatches()
+			for i := range commands {
+				commands[i] = strings.ReplaceAll(commands[i], "INBOX/", "INBOX"+server.separator)
+			}
+			old := "INBOX" + server.separator + "Old"
 
-			single := e2e.RawSession(t, n.IMAP, "single", "CREATE INBOX/Old", "SELECT INBOX")
+			single := e2e.RawSession(t, n.IMAP, "single", "CREATE "+old, "SELECT INBOX")
 			var want []string
 			for _, command := range commands {
 				want = append(want, sendAtOnce(t, single, command)...)
 			}
-			pipelined := e2e.RawSession(t, n.IMAP, "pipelined", "CREATE INBOX/Old", "SELECT INBOX")
+			pipelined := e2e.RawSession(t, n.IMAP, "pipelined", "CREATE "+old, "SELECT INBOX")
 			for i, got := range sendAtOnce(t, pipelined, commands...) {
 				if got != want[i] {
 					t.Errorf("%.60q: got %q, want %q", commands[i], got, want[i])
 				}
 			}
 
-			for _, folder := range []string{"INBOX", "INBOX" + server.separator + "Old"} {
+			for _, folder := range []string{"INBOX", old} {
 				got := folderContents(t, addr, "pipelined", folder)
 				want := folderContents(t, addr, "single", folder)
 				if len(want) == 0 || !slices.Equal(got, want) {

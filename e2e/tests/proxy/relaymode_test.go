@@ -16,7 +16,7 @@ import (
 // TestRelayMode changes a cluster's mode node by node, and uses the operator's commands on the way.
 func TestRelayMode(t *testing.T) {
 	t.Parallel()
-	f := e2e.StartProxies(t, 2, dovecot.Config{}, map[string]any{"mode": "track", "keep_separator": true}, nil)
+	f := e2e.StartProxies(t, 2, dovecot.Config{}, map[string]any{"mode": "track"}, nil)
 	first, second := f.Nodes[0], f.Nodes[1]
 
 	tracked := e2e.Idling(t, first, false)
