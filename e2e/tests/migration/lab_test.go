@@ -46,21 +46,25 @@ var measurePauses = flag.Bool("measure-pauses", false, "keep the default limits 
 // startLab starts a lab. Both [[upstream]] tables get the keys in more.
 func startLab(t *testing.T, size int, users []string, more map[string]any) *lab {
 	t.Helper()
+	imap := map[string]any{}
+	if more["mode"] != "relay" { // Dovecot 2.3 lacks it, unlike the built-in store
+		imap["hide_capabilities"] = []string{"UTF8=ACCEPT"}
+	}
 	if *measurePauses {
-		return startDefaultLab(t, size, users, more)
+		return startLabWith(t, size, users, more, map[string]any{}, imap)
 	}
 	// The tests' clients never rest, so each pause lasts for most of the grace period.
-	return startLabWith(t, size, users, more, map[string]any{"grace_period": "5s"})
+	return startLabWith(t, size, users, more, map[string]any{"grace_period": "5s"}, imap)
 }
 
-// startDefaultLab is startLab with the default grace period. Old releases refuse the key.
+// startDefaultLab is startLab without the keys that old releases refuse.
 func startDefaultLab(t *testing.T, size int, users []string, more map[string]any) *lab {
 	t.Helper()
-	return startLabWith(t, size, users, more, map[string]any{})
+	return startLabWith(t, size, users, more, map[string]any{}, map[string]any{})
 }
 
-// startLabWith is startLab with these keys in [server].
-func startLabWith(t *testing.T, size int, users []string, more, server map[string]any) *lab {
+// startLabWith is startLab with these keys in [server] and [imap].
+func startLabWith(t *testing.T, size int, users []string, more, server, imap map[string]any) *lab {
 	t.Helper()
 	l := &lab{dovecots: map[string]*dovecot.Server{}, dir: t.TempDir()}
 	upstreams := map[string]any{}
@@ -79,10 +83,8 @@ func startLabWith(t *testing.T, size int, users []string, more, server map[strin
 	settings := e2e.OnPostgres(t)
 	settings["upstream"] = upstreams
 	settings["server"] = server
-	settings["imap"] = map[string]any{"max_per_address": 1000}
-	if more["mode"] != "relay" { // Dovecot 2.3 lacks it, unlike the built-in store
-		settings["imap"]["hide_capabilities"] = []string{"UTF8=ACCEPT"}
-	}
+	imap["max_per_address"] = 1000
+	settings["imap"] = imap
 	settings["auth"] = map[string]any{"admin_login": true, "password_hash": "scram-sha-256"}
 	l.plan = e2e.Plan{Repair: "2s", Spots: e2e.LoopbackSpots(t, size), Settings: settings}
 	l.nodes = l.plan.Start(t) // adds the test's user

@@ -43,7 +43,7 @@ func TestUpgradeAndRollback(t *testing.T) {
 
 	restart(l.nodes[0], released)
 	restart(l.nodes[1], released)
-	l.migrate(t, "local", early.name)
+	l.migrate(t, "local", early.name, "--allow-renames") // only the built-in store has UTF8=ACCEPT
 	restart(l.nodes[1], e2e.Binary)
 	l.wantRefusal(t, "upgrade all nodes", "new", late.name)
 	verify()

@@ -80,7 +80,7 @@ func TestProxyNotify(t *testing.T) {
 	through.Command(t, "NOTIFY SET (PERSONAL (MessageNew MessageExpunge MailboxName))")
 	for _, c := range []struct{ command, want string }{
 		{"APPEND Other {3+}\r\na\r\n", `* STATUS "Other" (MESSAGES 1 `},
-		{"CREATE New", `* LIST (\HasNoChildren) "/" "New"`},
+		{"CREATE New", `* LIST (\HasNoChildren) "." "New"`},
 		{"APPEND Other {3+}\r\nb\r\n", `* STATUS "Other" (MESSAGES 2 `},
 	} {
 		direct.Command(t, c.command)
