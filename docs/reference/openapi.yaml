@@ -275,6 +275,7 @@ components:
         weight: {type: integer, description: "Omitted if it is 0, and outside of pools"}
         users: {type: integer}
         failing: {type: array, items: {type: string}, description: "Nodes that cannot reach it"}
+        last: {type: boolean, description: "It is in use, and no other server of its pool could take its users"}
         problems: {type: array, items: {$ref: "#/components/schemas/ServerProblem"}}
     ServerProblem:
       type: object

@@ -171,7 +171,8 @@ func TestFailedRenewal(t *testing.T) {
 			service = fault
 			time.Sleep(55 * time.Minute)
 			began := time.Now()
-			if !works() || !works() || time.Since(began) > renewalTimeout || strings.Count(log.String(), "cannot renew") != 1 {
+			first, second := works(), works()
+			if !first || !second || time.Since(began) > renewalTimeout || strings.Count(log.String(), "cannot renew") != 1 {
 				t.Errorf("the service %s: valid credentials fail, or take %v: %s", name, time.Since(began), &log)
 			}
 			time.Sleep(6 * time.Minute)
