@@ -10,16 +10,16 @@ import (
 	"github.com/starling-mail/starling/eventbus"
 	"github.com/starling-mail/starling/internal/config"
 	"github.com/starling-mail/starling/internal/mailstore/routed"
+	"github.com/starling-mail/starling/internal/proxy/election"
 	"github.com/starling-mail/starling/internal/proxy/imapclient"
 	"github.com/starling-mail/starling/internal/proxy/passthrough"
 	"github.com/starling-mail/starling/internal/proxy/upstream"
-	"github.com/starling-mail/starling/internal/proxy/upstream/watch"
 	"github.com/starling-mail/starling/mailbox"
 )
 
 // openUpstreams adds the mail of the backends, if there are any, to the store that serves clients.
 // peers are the other nodes of the cluster; nil without a cluster.
-func (n *clusterStage) openUpstreams(c *config.Config, peers watch.Peers) error {
+func (n *clusterStage) openUpstreams(c *config.Config, peers election.Peers) error {
 	if len(c.Upstreams) == 0 {
 		n.strandedUsers = findStrandedUsers(c)
 		return nil

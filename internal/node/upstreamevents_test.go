@@ -11,11 +11,11 @@ import (
 	"time"
 
 	"github.com/starling-mail/starling/e2e/upstreamtest"
+	"github.com/starling-mail/starling/internal/auth"
 	"github.com/starling-mail/starling/internal/config"
 	"github.com/starling-mail/starling/internal/events/webhook"
 	"github.com/starling-mail/starling/internal/mailstore"
 	"github.com/starling-mail/starling/internal/mailstore/routed"
-	"github.com/starling-mail/starling/internal/proxy/upstream"
 	"github.com/starling-mail/starling/internal/testsupport/testwait"
 	"github.com/starling-mail/starling/mailbox"
 )
@@ -61,7 +61,7 @@ func TestUpstreamEvents(t *testing.T) {
 		testwait.Until(t, "the group gets the change", func() bool { return has(source, l, message) })
 	}
 	serve(func(n *Server, source mailstore.GroupSource, l *mailstore.Lease) {
-		u, err := n.upstreams.Verify(t.Context(), netip.MustParseAddr("127.0.0.1"), "ada", upstream.Credentials{User: "ada", Password: "secret"})
+		u, err := n.proxy.Verify(t.Context(), netip.MustParseAddr("127.0.0.1"), "ada", auth.Credentials{User: "ada", Password: "secret"})
 		if err != nil {
 			t.Fatal(err)
 		}

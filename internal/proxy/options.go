@@ -90,7 +90,7 @@ func relayedSettings(u config.Upstream) config.Upstream {
 }
 
 // StoreOptions returns the options of package upstream for a configuration, which need not be in effect
-// yet. The store gets no settings for names and master users: it gets complete logins from Verify.
+// yet.
 func (p *Proxy) StoreOptions(c *config.Config) (upstream.StoreOptions, error) {
 	out := upstream.StoreOptions{
 		Takeover:  c.Proxy.Takeover,

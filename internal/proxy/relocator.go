@@ -4,7 +4,6 @@ import (
 	"context"
 
 	"github.com/starling-mail/starling/internal/config"
-	"github.com/starling-mail/starling/internal/proxy/connpool"
 	"github.com/starling-mail/starling/internal/proxy/director"
 	"github.com/starling-mail/starling/internal/proxy/health"
 	"github.com/starling-mail/starling/internal/proxy/upstream"
@@ -33,11 +32,6 @@ type relocator struct {
 	user     string // upstream.Place.User
 	hold     *director.Hold
 }
-
-var (
-	_ connpool.Relocator[upstream.Place] = relocator{}
-	_ connpool.RelocationCounter         = relocator{}
-)
 
 func (p *Proxy) newRelocator(r *Route) relocator {
 	return relocator{director: p.director, upstream: r.Upstream, poolKey: r.PoolKey, user: r.pinnedName, hold: r.hold}

@@ -14,6 +14,7 @@ import (
 	"time"
 
 	"github.com/starling-mail/starling/internal/proxy/connpool"
+	"github.com/starling-mail/starling/internal/proxy/connpool/scheduler"
 	"github.com/starling-mail/starling/internal/proxy/imapclient"
 	"github.com/starling-mail/starling/internal/testsupport/imaptest"
 )
@@ -273,20 +274,72 @@ func bubble(t *testing.T, change func(*connpool.Options), f func(t *testing.T, b
 	})
 }
 
-func mustLogin(t *testing.T, s *connpool.Server) *connpool.Account {
+// A user has logged in, but has no client that holds the credential.
+type user struct {
+	*connpool.Account
+	session connpool.Session
+}
+
+func mustLogin(t *testing.T, s *connpool.Server) user {
 	t.Helper()
-	a, err := s.Login(t.Context(), "ada", secret)
+	return mustLoginWith(t, s, secret)
+}
+
+func mustLoginWith(t *testing.T, s *connpool.Server, l connpool.Login) user {
+	t.Helper()
+	a, err := s.Login(t.Context(), "ada", l)
 	if err != nil {
 		t.Fatal(err)
 	}
-	return a
+	return user{a, connpool.Session{Credential: a.CredentialOf(l)}}
 }
 
-func get(t *testing.T, a *connpool.Account, w connpool.Want) *connpool.Lease {
+func get(t *testing.T, s connpool.Session, n connpool.Need) *connpool.Lease {
 	t.Helper()
-	l, err := a.Get(t.Context(), w)
+	l, err := s.Get(t.Context(), n)
 	if err != nil {
 		t.Fatal(err)
 	}
 	return l
+}
+
+var errDegraded = errors.New("the watcher must do without a connection")
+
+// tryWatch leases a connection for a watcher that no client has asked for. It gives up at any obstacle but a
+// slow login.
+func tryWatch(ctx context.Context, s connpool.Session, kind scheduler.Kind) (*connpool.Lease, error) {
+	ticket := s.Request(scheduler.Request{Kind: kind, Demand: scheduler.Extra})
+	for {
+		select {
+		case <-ticket.Ready():
+			return ticket.Await(ctx)
+		case <-ctx.Done():
+			return ticket.Await(ctx)
+		case <-ticket.Degraded():
+		}
+		if obstacle, _ := ticket.Obstacle(); obstacle != scheduler.Connecting {
+			ticket.Cancel()
+			return nil, errDegraded
+		}
+	}
+}
+
+// getWatcher leases a connection for a watcher of INBOX.
+func getWatcher(t *testing.T, s connpool.Session) *connpool.Lease {
+	t.Helper()
+	l, err := tryWatch(t.Context(), s, scheduler.WatchInbox)
+	if err != nil {
+		t.Fatal(err)
+	}
+	return l
+}
+
+// runOnce runs a command like a write, which must not be repeated.
+func runOnce(ctx context.Context, s connpool.Session, command imapclient.Command) error {
+	l, err := s.Get(ctx, connpool.Need{})
+	if err != nil {
+		return err
+	}
+	defer l.Release()
+	return l.Do(ctx, command)
 }

@@ -118,7 +118,7 @@ func TestLog(t *testing.T) {
 			f.cut()
 			for range 3 {
 				later(time.Minute)
-				if l, err := a.Get(t.Context(), connpool.Want{}); err == nil {
+				if l, err := a.session.Get(t.Context(), connpool.Need{}); err == nil {
 					l.Release()
 				}
 			}

@@ -23,7 +23,7 @@ func TestFullServer(t *testing.T) {
 				if took := time.Since(began); took > maxWait {
 					t.Errorf("%q: login %d takes %v", whenFull, i, took)
 				}
-				if _, err := watch(t, c.ctx, c.account, false); err != nil {
+				if _, err := watch(t, c.ctx, c.session(), false); err != nil {
 					t.Fatal(err)
 				}
 				c.mustRun()
@@ -46,13 +46,10 @@ func TestUnusedConnectionWatches(t *testing.T) {
 	bubble(t, nil, func(t *testing.T, f *backend, s *connpool.Server) {
 		f.set(func() { f.most = 2 })
 		c := logIn(t, s, secret)
-		watchAll(t, c.ctx, c.account)
+		watchAll(t, c.ctx, c.session())
 		c.mustRun()
 		later(3 * time.Second)
-		if !c.account.CanWatch() {
-			t.Error("CanWatch is false")
-		}
-		if _, err := watch(t, c.ctx, c.account, true); err != nil {
+		if _, err := watch(t, c.ctx, c.session(), true); err != nil {
 			t.Error(err)
 		}
 	})
@@ -69,7 +66,7 @@ func TestNewClientAvoidsHangingConnection(t *testing.T) {
 		})
 		later(2 * time.Second)
 		c := logIn(t, s, secret)
-		if err := c.account.Run(c.ctx, connpool.Want{}, false, func(c *imapclient.Conn) error { return c.Do(t.Context(), &imapclient.Unselect{}) }); err != nil {
+		if err := runOnce(c.ctx, c.session(), &imapclient.Unselect{}); err != nil {
 			t.Error(err)
 		}
 	})
@@ -81,7 +78,7 @@ func TestServerFillsUnseen(t *testing.T) {
 	bubble(t, nil, func(t *testing.T, f *backend, s *connpool.Server) {
 		f.set(func() { f.capacity, f.whenFull = 1, "delay" })
 		c := logIn(t, s, secret)
-		if _, err := watch(t, c.ctx, c.account, false); err != nil {
+		if _, err := watch(t, c.ctx, c.session(), false); err != nil {
 			t.Fatal(err)
 		}
 		c.mustRun()
@@ -93,7 +90,7 @@ func TestServerFillsUnseen(t *testing.T) {
 func TestFullServerAfterWrongPassword(t *testing.T) {
 	bubble(t, nil, func(t *testing.T, f *backend, s *connpool.Server) {
 		failLogin(t, s)
-		first := logIn(t, s, secret)
+		first := logInMany(t, s, 2)
 		openSpare(t, first)
 		f.set(func() { f.capacity, f.whenFull = 2, "delay" })
 		logInAs(t, s, "bob", secret)
@@ -118,8 +115,8 @@ func failLogin(t *testing.T, s *connpool.Server) {
 // openSpare leaves the account of c with two idle connections.
 func openSpare(t *testing.T, c *client) {
 	t.Helper()
-	first := get(t, c.account, connpool.Want{})
-	second := get(t, c.account, connpool.Want{})
+	first := get(t, c.session(), connpool.Need{})
+	second := get(t, c.session(), connpool.Need{})
 	first.Release()
 	second.Release()
 }
@@ -132,7 +129,7 @@ func TestWatchersYieldToOtherUsers(t *testing.T) {
 			f.set(func() { f.capacity, f.whenFull, f.greeting = capacity, whenFull, "Dovecot ready." })
 			c := logIn(t, s, secret)
 			for i := range capacity {
-				if _, err := watch(t, c.ctx, c.account, i > 0); err != nil {
+				if _, err := watch(t, c.ctx, c.session(), i > 0); err != nil {
 					t.Fatal(err)
 				}
 			}

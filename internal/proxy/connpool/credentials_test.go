@@ -20,8 +20,6 @@ type client struct {
 	credential mailbox.Credential
 	ctx        context.Context
 	ended      atomic.Bool
-	// released makes run use Account.Run, which package pool has released. imapd uses a Session.
-	released bool
 }
 
 func (c *client) session() connpool.Session {
@@ -49,13 +47,9 @@ func logInAs(t *testing.T, s *connpool.Server, name string, l connpool.Login) *c
 }
 
 // run runs a command, and returns the password with which its connection has logged in.
-func (c *client) run(w connpool.Want) (password string, err error) {
+func (c *client) run(w connpool.Need) (password string, err error) {
 	check := func(c *imapclient.Conn) error { return c.Do(context.Background(), &imapclient.Raw{Command: "CHECK"}) }
-	if c.released {
-		err = c.account.Run(c.ctx, w, true, check)
-	} else {
-		err = c.session().Run(c.ctx, w, check)
-	}
+	err = c.session().Run(c.ctx, w, check)
 	if answer, ok := errors.AsType[*imapclient.StatusError](err); ok && answer.Code == "CANNOT" {
 		return answer.Text, nil
 	}
@@ -64,17 +58,17 @@ func (c *client) run(w connpool.Want) (password string, err error) {
 
 func (c *client) mustRun() {
 	c.t.Helper()
-	if _, err := c.run(connpool.Want{}); err != nil {
+	if _, err := c.run(connpool.Need{}); err != nil {
 		c.t.Fatal(err)
 	}
 }
 
 func (c *client) expect(password string) {
 	c.t.Helper()
-	c.expectOn(connpool.Want{}, password)
+	c.expectOn(connpool.Need{}, password)
 }
 
-func (c *client) expectOn(w connpool.Want, password string) {
+func (c *client) expectOn(w connpool.Need, password string) {
 	c.t.Helper()
 	if got, err := c.run(w); got != password {
 		c.t.Errorf("the command has run on a connection of %q, want %q; error %v", got, password, err)
@@ -105,29 +99,20 @@ func TestOwnConnectionsOnly(t *testing.T) {
 			reader.expect("reader")
 			owner.expect("secret")
 
-			reader.released, owner.released = true, true
-			for _, w := range []connpool.Want{{}, {Fresh: true}, {Watch: true}, {Credential: owner.credential.(*connpool.Credential)}} {
-				reader.expectOn(w, "reader")
-				owner.expectOn(w, "secret")
+			for _, need := range []connpool.Need{{}, {Fresh: true}} {
+				reader.expectOn(need, "reader")
+				owner.expectOn(need, "secret")
 				later(time.Hour)
 			}
-
-			reader.ctx = t.Context() // work that no client has asked for
-			reader.expect("secret")
-			reader.expectOn(connpool.Want{Credential: reader.credential.(*connpool.Credential)}, "reader")
+			for _, c := range []*client{reader, owner} {
+				l := getWatcher(t, c.session())
+				if l.Credential() != c.credential {
+					t.Error("a watcher has got the connection of another credential")
+				}
+				l.Release()
+			}
 		})
 	}
-}
-
-// TestCredentialOfAnotherAccount: a client's credential opens nothing but its own account.
-func TestCredentialOfAnotherAccount(t *testing.T) {
-	bubble(t, nil, func(t *testing.T, _ *backend, s *connpool.Server) {
-		ada, bob := logIn(t, s, secret), logInAs(t, s, "bob", secret)
-		ada.released, bob.released = true, true
-		if _, err := ada.account.Get(bob.ctx, connpool.Want{}); mailbox.KindOf(err) != mailbox.Unavailable {
-			t.Errorf("error %v", err)
-		}
-	})
 }
 
 // TestDelegateGetsNoMaster: somebody who acts for the user may have fewer rights than the master.
@@ -136,8 +121,8 @@ func TestDelegateGetsNoMaster(t *testing.T) {
 		f.set(func() { f.others = []string{"toor", "delegate"} })
 		acting := behindMaster("delegate")
 		acting.Acting = true
-		logIn(t, s, acting).expectOn(connpool.Want{Fresh: true}, "delegate")
-		logIn(t, s, behindMaster("secret")).expectOn(connpool.Want{Fresh: true}, "toor")
+		logIn(t, s, acting).expectOn(connpool.Need{Fresh: true}, "delegate")
+		logIn(t, s, behindMaster("secret")).expectOn(connpool.Need{Fresh: true}, "toor")
 	})
 }
 
@@ -146,7 +131,7 @@ func TestRefusedMaster(t *testing.T) {
 	bubble(t, nil, func(t *testing.T, f *backend, s *connpool.Server) {
 		c := logIn(t, s, behindMaster("secret"))
 		for range 3 {
-			c.expectOn(connpool.Want{Fresh: true}, "secret")
+			c.expectOn(connpool.Need{Fresh: true}, "secret")
 		}
 		if f.refused != 1 {
 			t.Errorf("%d failed logins of the master user", f.refused)
@@ -159,7 +144,7 @@ func TestRefusedMaster(t *testing.T) {
 func TestOneConnectionIsKept(t *testing.T) {
 	bubble(t, nil, func(t *testing.T, f *backend, s *connpool.Server) {
 		f.set(func() { f.others, f.checkable = []string{"phone"}, true })
-		logIn(t, s, secret).expectOn(connpool.Want{Fresh: true}, "secret")
+		logIn(t, s, secret).expectOn(connpool.Need{Fresh: true}, "secret")
 		phone := logIn(t, s, password("phone"))
 		_, logins := f.count()
 		later(time.Hour)
@@ -188,7 +173,7 @@ func TestKickEndsOneCredential(t *testing.T) {
 			f.kick("phone")
 			later(time.Second)
 			phone.expectEnded(true)
-			if _, err := phone.run(connpool.Want{}); !imapclient.LoginRefused(err) {
+			if _, err := phone.run(connpool.Need{}); !imapclient.LoginRefused(err) {
 				t.Errorf("a command after the end: %v", err)
 			}
 			laptop.expect("secret")
@@ -206,7 +191,7 @@ func TestRefusalKeepsConnections(t *testing.T) {
 		f.set(func() { f.password = "other" })
 		for range 3 {
 			later(time.Hour)
-			c.expectOn(connpool.Want{Fresh: true}, "secret")
+			c.expectOn(connpool.Need{Fresh: true}, "secret")
 		}
 		c.expectEnded(false)
 		if f.refused != 1 {
@@ -259,7 +244,7 @@ func TestRefusalsFailClosed(t *testing.T) {
 						t.Errorf("%d failed logins in 10 minutes", f.refused)
 					}
 				})
-				if _, err := c.run(connpool.Want{}); (err != nil) != ends {
+				if _, err := c.run(connpool.Need{}); (err != nil) != ends {
 					t.Errorf("a command afterwards: %v", err)
 				}
 			})
@@ -332,7 +317,7 @@ func TestFailingConnectionIsReplaced(t *testing.T) {
 					}
 				})
 				for range failures {
-					if _, err := c.run(connpool.Want{}); err == nil {
+					if _, err := c.run(connpool.Need{}); err == nil {
 						t.Errorf("%q: the connection was replaced too early", answer)
 					}
 					if newLogin {
@@ -351,7 +336,7 @@ func TestRefusedRequestsKeepTheConnection(t *testing.T) {
 	bubble(t, nil, func(t *testing.T, f *backend, s *connpool.Server) {
 		c := logIn(t, s, secret)
 		for range 10 {
-			l := get(t, c.account, connpool.Want{})
+			l := get(t, c.session(), connpool.Need{})
 			l.Refused(&imapclient.StatusError{Command: "EXAMINE", Type: "NO", Code: "NONEXISTENT"})
 			l.Refused(&imapclient.StatusError{Command: "UID SEARCH", Type: "BAD", Text: "select a mailbox first"})
 			l.Release()

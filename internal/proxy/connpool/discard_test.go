@@ -16,14 +16,14 @@ func TestDiscard(t *testing.T) {
 		defer a.Release()
 		session := connpool.Session{Credential: a.CredentialOf(secret)}
 		f.set(func() { f.penalty = 3 * time.Second })
-		held, err := session.Get(t.Context(), connpool.Want{})
+		held, err := session.Get(t.Context(), connpool.Need{})
 		if err != nil {
 			t.Fatal(err)
 		}
 		defer held.Release()
 		results := make(chan error, 1)
 		request := func() {
-			_, err := session.Get(t.Context(), connpool.Want{})
+			_, err := session.Get(t.Context(), connpool.Need{})
 			results <- err
 		}
 		go request()

@@ -1,6 +1,6 @@
 // Package connpool shares connections to IMAP servers among the clients of each credential
 // (docs/internals/design/connections.md#credentials). Package scheduler makes the decisions, and
-// this one does the I/O. Package pool exports a part of it.
+// this one does the I/O.
 //
 // A [Server] is one backend. [Server.Login] lets it verify a client, and returns the user's
 // [Account]. The connection of that login stays open, and belongs to the client's [Credential].

@@ -1,9 +1,14 @@
 package connpool
 
-import "github.com/starling-mail/starling/internal/proxy/imapclient"
-
 // HasPassword reports whether the account keeps credentials.
-func (a *Account) HasPassword() bool { return !a.Credentials().Equal(imapclient.Auth{}) }
+func (a *Account) HasPassword() bool {
+	a.mu.Lock()
+	defer a.mu.Unlock()
+	return len(a.credentials) > 0
+}
+
+// IsHeld reports whether the account with this name is in use.
+func (s *Server) IsHeld(name string) bool { return s.find(name) != nil }
 
 // QueuedLogins returns the number of logins that wait for their turn.
 func (s *Server) QueuedLogins() int {

@@ -26,7 +26,7 @@ func TestHangUpsInLogins(t *testing.T) {
 			c := logIn(t, s, secret)
 			var watchers []*connpool.Lease
 			for i := range 3 {
-				l, err := watch(t, c.ctx, c.account, i > 0)
+				l, err := watch(t, c.ctx, c.session(), i > 0)
 				if err != nil {
 					t.Fatal(err)
 				}

@@ -16,7 +16,7 @@ func TestIdleOnesAreClosed(t *testing.T) {
 	bubble(t, nil, func(t *testing.T, f *backend, s *connpool.Server) {
 		a := mustLogin(t, s)
 		defer a.Release()
-		x, y := get(t, a, connpool.Want{}), get(t, a, connpool.Want{})
+		x, y := get(t, a.session, connpool.Need{}), get(t, a.session, connpool.Need{})
 		x.Release()
 		time.Sleep(3 * time.Minute)
 		y.Release()
@@ -28,7 +28,7 @@ func TestIdleOnesAreClosed(t *testing.T) {
 		if open, _ := f.count(); open != 0 {
 			t.Errorf("%d connections", open)
 		}
-		get(t, a, connpool.Want{}).Release()
+		get(t, a.session, connpool.Need{}).Release()
 	})
 }
 
@@ -39,8 +39,8 @@ func TestSpareOnesAreClosed(t *testing.T) {
 		bubble(t, nil, func(t *testing.T, f *backend, s *connpool.Server) {
 			a := mustLogin(t, s)
 			defer a.Release()
-			w := connpool.Want{Mailbox: name, ReadOnly: true}
-			x, y := get(t, a, w), get(t, a, w)
+			w := connpool.Need{Mailbox: name}
+			x, y := get(t, a.session, w), get(t, a.session, w)
 			for _, l := range []*connpool.Lease{x, y} {
 				if name != "" {
 					if err := l.Do(t.Context(), &imapclient.Select{Mailbox: name, ReadOnly: true}); err != nil {
@@ -51,7 +51,7 @@ func TestSpareOnesAreClosed(t *testing.T) {
 				time.Sleep(time.Millisecond)
 			}
 			for range 6 {
-				l := get(t, a, w)
+				l := get(t, a.session, w)
 				if l.Conn != y.Conn {
 					t.Fatalf("%q: not the one that was used last", name)
 				}
@@ -72,20 +72,20 @@ func TestDeadOnesAreFound(t *testing.T) {
 		a := mustLogin(t, s)
 		defer a.Release()
 		time.Sleep(time.Minute)
-		get(t, a, connpool.Want{}).Release()
+		get(t, a.session, connpool.Need{}).Release()
 		if f.noops != 1 {
 			t.Errorf("%d checks", f.noops)
 		}
 		f.cut()
 		time.Sleep(time.Minute)
-		if l := get(t, a, connpool.Want{}); l.Used {
+		if l := get(t, a.session, connpool.Need{}); l.Used {
 			t.Error("a dead connection was lent")
 		} else {
 			l.Release()
 		}
 		f.set(func() { f.sick = true })
 		time.Sleep(time.Minute)
-		if l := get(t, a, connpool.Want{}); l.Used {
+		if l := get(t, a.session, connpool.Need{}); l.Used {
 			t.Error("a connection was lent that had failed its check")
 		} else {
 			l.Release()
@@ -97,13 +97,8 @@ func TestDeadOnesAreFound(t *testing.T) {
 		f.cut() // too recently for a check
 		runs := 0
 		work := func(c *imapclient.Conn) error { runs++; return c.Do(t.Context(), &imapclient.Unselect{}) }
-		if err := a.Run(t.Context(), connpool.Want{}, true, work); err != nil || runs != 2 {
+		if err := a.session.Run(t.Context(), connpool.Need{}, work); err != nil || runs != 2 {
 			t.Errorf("%v in %d runs", err, runs)
-		}
-		f.cut()
-		runs = 0
-		if err := a.Run(t.Context(), connpool.Want{}, false, work); err == nil || runs != 1 {
-			t.Errorf("%v in %d runs without repetition", err, runs)
 		}
 	})
 }
@@ -112,10 +107,10 @@ func TestDeadOnesAreFound(t *testing.T) {
 func TestClose(t *testing.T) {
 	bubble(t, func(o *connpool.Options) { o.MaxConnections = 1 }, func(t *testing.T, f *backend, s *connpool.Server) {
 		a := mustLogin(t, s)
-		l := get(t, a, connpool.Want{})
+		l := get(t, a.session, connpool.Need{})
 		waited := make(chan error)
 		go func() {
-			_, err := a.Get(t.Context(), connpool.Want{})
+			_, err := a.session.Get(t.Context(), connpool.Need{})
 			waited <- err
 		}()
 		synctest.Wait()
@@ -148,7 +143,7 @@ func TestStatsOfConnections(t *testing.T) {
 		}
 		a := mustLogin(t, s)
 		defer a.Release()
-		x, y := get(t, a, connpool.Want{}), get(t, a, connpool.Want{Watch: true})
+		x, y := get(t, a.session, connpool.Need{}), getWatcher(t, a.session)
 		expect(mailstore.UpstreamStats{Working: 1, Watching: 1, Opened: 2})
 		f.cut()
 		if err := x.Do(t.Context(), &imapclient.Noop{}); err == nil {

@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"github.com/starling-mail/starling/internal/proxy/connpool"
+	"github.com/starling-mail/starling/internal/proxy/connpool/scheduler"
 )
 
 // TestRandomLoad leases connections from many goroutines, while connections break, logins are not
@@ -26,11 +27,14 @@ func TestRandomLoad(t *testing.T) {
 				all.Go(func() {
 					for range 40 {
 						ctx, cancel := context.WithTimeout(t.Context(), below(4*time.Second))
-						lease, w := a.Get, connpool.Want{Watch: r.IntN(4) == 0, Fresh: r.IntN(5) == 0}
-						if !w.Watch && r.IntN(3) == 0 {
-							lease = a.Stream
+						var l *connpool.Lease
+						var err error
+						if r.IntN(4) == 0 {
+							l, err = tryWatch(ctx, a.session, scheduler.WatchInbox)
+						} else {
+							l, err = a.session.Get(ctx, connpool.Need{Fresh: r.IntN(5) == 0})
 						}
-						if l, err := lease(ctx, w); err == nil {
+						if err == nil {
 							time.Sleep(below(time.Second))
 							if r.IntN(6) == 0 {
 								l.Close()
@@ -56,8 +60,11 @@ func TestRandomLoad(t *testing.T) {
 			if open, _ := f.count(); open != 0 {
 				t.Errorf("%d connections are left", open)
 			}
-			for i := range 5 {
-				defer get(t, a, connpool.Want{Watch: i < 2}).Release()
+			for range 3 {
+				defer get(t, a.session, connpool.Need{}).Release()
+			}
+			for range 2 {
+				defer getWatcher(t, a.session).Release()
 			}
 			if st := s.Stats(); st.Working != 3 || st.Watching != 2 || st.Waiting != 0 {
 				t.Errorf("stats %+v, want 3 working, 2 watching and none waiting", st)

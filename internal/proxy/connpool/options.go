@@ -26,9 +26,6 @@ type Options struct {
 	// Verifier learns their addresses. Then the address of the last login decides for all.
 	ShareAddresses bool
 
-	// Accepted, if set, is called before new credentials get an account.
-	// Revoked, if set, is called in the background after credentials were refused.
-	Accepted, Revoked func(ctx context.Context, account string, f Fingerprint)
 	// MakeRoom, if set, is called at the server's limit of connections. It asks the other nodes to
 	// close one of the account's connections, and reports whether one of them did.
 	MakeRoom func(ctx context.Context, account string) bool

@@ -11,6 +11,7 @@ import (
 	"time"
 
 	"github.com/starling-mail/starling/internal/proxy/connpool"
+	"github.com/starling-mail/starling/internal/proxy/connpool/scheduler"
 	"github.com/starling-mail/starling/internal/proxy/imapclient"
 	"github.com/starling-mail/starling/mailbox"
 )
@@ -38,13 +39,12 @@ func TestLoginAsksTheServer(t *testing.T) {
 			t.Errorf("%d logins, want 4: the server is asked again after Trust", n)
 		}
 		for i := range 3 {
-			if _, held := s.Account("ada"); !held {
+			if !s.IsHeld("ada") {
 				t.Fatalf("the account is not held after %d releases", i)
 			}
 			a.Release()
-			a.Release()
 		}
-		if _, held := s.Account("ada"); held {
+		if s.IsHeld("ada") {
 			t.Error("ada is held after all releases")
 		}
 	})
@@ -54,15 +54,15 @@ func TestLoginAsksTheServer(t *testing.T) {
 func TestReleaseForgets(t *testing.T) {
 	bubble(t, nil, func(t *testing.T, f *backend, s *connpool.Server) {
 		a := mustLogin(t, s)
-		l := get(t, a, connpool.Want{})
+		l := get(t, a.session, connpool.Need{})
 		a.Release()
-		if _, err := a.Get(t.Context(), connpool.Want{}); mailbox.KindOf(err) != mailbox.Unavailable {
+		if _, err := a.session.Get(t.Context(), connpool.Need{}); mailbox.KindOf(err) != mailbox.Unavailable {
 			t.Errorf("a connection of a released account: %v", err)
 		}
 		if a.HasPassword() {
 			t.Error("the password is kept")
 		}
-		if _, held := s.Account("ada"); held {
+		if s.IsHeld("ada") {
 			t.Error("ada is still held")
 		}
 		if err := l.Do(t.Context(), &imapclient.Noop{}); err != nil {
@@ -81,7 +81,7 @@ func TestBound(t *testing.T) {
 	bubble(t, func(o *connpool.Options) { o.MaxConnections = 2 }, func(t *testing.T, f *backend, s *connpool.Server) {
 		a := mustLogin(t, s)
 		defer a.Release()
-		first, second := get(t, a, connpool.Want{}), get(t, a, connpool.Want{})
+		first, second := get(t, a.session, connpool.Need{}), get(t, a.session, connpool.Need{})
 		var order []int
 		var mu sync.Mutex
 		var all sync.WaitGroup
@@ -92,7 +92,7 @@ func TestBound(t *testing.T) {
 				time.AfterFunc(time.Minute, cancel)
 			}
 			all.Go(func() {
-				l, err := a.Get(ctx, connpool.Want{})
+				l, err := a.session.Get(ctx, connpool.Need{})
 				if i == 2 {
 					if !errors.Is(err, context.Canceled) {
 						t.Errorf("waiter %d: %v", i, err)
@@ -131,54 +131,6 @@ func TestBound(t *testing.T) {
 	})
 }
 
-// TestStream checks that streams leave one connection for commands, unless there is only one.
-func TestStream(t *testing.T) {
-	for most, streams := range map[int]int{1: 1, 2: 1, 4: 3} {
-		bubble(t, func(o *connpool.Options) { o.MaxConnections = most }, func(t *testing.T, f *backend, s *connpool.Server) {
-			a := mustLogin(t, s)
-			defer a.Release()
-			stream := func(ctx context.Context) *connpool.Lease {
-				l, err := a.Stream(ctx, connpool.Want{})
-				if err != nil && ctx.Err() == nil {
-					t.Error(err)
-				}
-				return l
-			}
-			var leases []*connpool.Lease
-			for range streams {
-				leases = append(leases, stream(t.Context()))
-			}
-			impatient, cancel := context.WithTimeout(t.Context(), time.Second)
-			defer cancel()
-			if stream(impatient) != nil {
-				t.Fatalf("%d connections serve streams, one too many if MaxConnections is %d", streams+1, most)
-			}
-			got := make(chan *connpool.Lease)
-			go func() { got <- stream(t.Context()) }()
-			synctest.Wait()
-			if most > streams {
-				for range 2 {
-					get(t, a, connpool.Want{}).Release()
-				}
-			}
-			leases[0].Conn.Close() // a dead connection makes room too
-			leases[0].Release()
-			leases[0].Release()
-			(<-got).Release()
-			for _, l := range leases[1:] {
-				l.Release()
-			}
-			f.set(func() { f.down = true })
-			a.Distrust()
-			for range most + 1 { // a failed attempt makes room too
-				if _, err := a.Stream(t.Context(), connpool.Want{}); mailbox.KindOf(err) != mailbox.Unavailable {
-					t.Errorf("error %v", err)
-				}
-			}
-		})
-	}
-}
-
 // TestImpatientAtTheLastMoment checks that a connection is not lost if its caller gives up at the
 // moment of receiving it.
 func TestImpatientAtTheLastMoment(t *testing.T) {
@@ -186,11 +138,11 @@ func TestImpatientAtTheLastMoment(t *testing.T) {
 		a := mustLogin(t, s)
 		defer a.Release()
 		for range 40 {
-			l := get(t, a, connpool.Want{})
+			l := get(t, a.session, connpool.Need{})
 			ctx, cancel := context.WithCancel(t.Context())
 			got := make(chan *connpool.Lease, 1)
 			go func() {
-				l, _ := a.Get(ctx, connpool.Want{})
+				l, _ := a.session.Get(ctx, connpool.Need{})
 				got <- l
 			}()
 			synctest.Wait()
@@ -200,7 +152,7 @@ func TestImpatientAtTheLastMoment(t *testing.T) {
 				l.Release()
 			}
 		}
-		get(t, a, connpool.Want{}).Release()
+		get(t, a.session, connpool.Need{}).Release()
 	})
 }
 
@@ -212,7 +164,7 @@ func TestAffinity(t *testing.T) {
 		defer a.Release()
 		var leases []*connpool.Lease
 		for _, name := range []string{"a", "b", ""} {
-			l := get(t, a, connpool.Want{})
+			l := get(t, a.session, connpool.Need{})
 			if name != "" {
 				if err := l.Do(t.Context(), &imapclient.Select{Mailbox: name, ReadOnly: true}); err != nil {
 					t.Fatal(err)
@@ -224,15 +176,15 @@ func TestAffinity(t *testing.T) {
 			l.Release()
 		}
 		for _, c := range []struct {
-			want connpool.Want
+			want connpool.Need
 			got  *imapclient.Conn
 		}{
-			{connpool.Want{Mailbox: "b", ReadOnly: true}, leases[1].Conn},
-			{connpool.Want{Mailbox: "a", ReadOnly: true, UIDValidity: 7}, leases[0].Conn},
-			{connpool.Want{Mailbox: "c"}, leases[2].Conn},
-			{connpool.Want{}, leases[2].Conn},
+			{connpool.Need{Mailbox: "b"}, leases[1].Conn},
+			{connpool.Need{Mailbox: "a", Near: "a"}, leases[0].Conn},
+			{connpool.Need{Mailbox: "c"}, leases[2].Conn},
+			{connpool.Need{}, leases[2].Conn},
 		} {
-			l := get(t, a, c.want)
+			l := get(t, a.session, c.want)
 			if l.Conn != c.got || !l.Used {
 				t.Errorf("%+v got the connection of %+v", c.want, l.Selected())
 			}
@@ -249,13 +201,13 @@ func TestWatchersCountByThemselves(t *testing.T) {
 	bubble(t, func(o *connpool.Options) { o.MaxConnections, o.MaxWatchers = 1, 2 }, func(t *testing.T, f *backend, s *connpool.Server) {
 		a := mustLogin(t, s)
 		defer a.Release()
-		work := get(t, a, connpool.Want{})
-		w1, w2 := get(t, a, connpool.Want{Watch: true}), get(t, a, connpool.Want{Watch: true})
-		if _, err := a.Get(t.Context(), connpool.Want{Watch: true}); !errors.Is(err, connpool.ErrWatchers) {
+		work := get(t, a.session, connpool.Need{})
+		w1, w2 := getWatcher(t, a.session), getWatcher(t, a.session)
+		if _, err := tryWatch(t.Context(), a.session, scheduler.WatchInbox); !errors.Is(err, errDegraded) {
 			t.Errorf("a third watcher: %v", err)
 		}
 		w1.Release()
-		get(t, a, connpool.Want{Watch: true}).Release()
+		getWatcher(t, a.session).Release()
 		w2.Release()
 		work.Release()
 		if open, _ := f.count(); open != 1 {
@@ -273,7 +225,7 @@ func TestPasswordChanged(t *testing.T) {
 		f.cut()
 		time.Sleep(time.Hour)
 		for range 5 {
-			if _, err := a.Get(t.Context(), connpool.Want{}); !imapclient.LoginRefused(err) {
+			if _, err := a.session.Get(t.Context(), connpool.Need{}); !imapclient.LoginRefused(err) {
 				t.Errorf("old password: %v", err)
 			}
 		}
@@ -283,13 +235,10 @@ func TestPasswordChanged(t *testing.T) {
 		if _, err := s.Login(t.Context(), "ada", secret); !imapclient.LoginRefused(err) {
 			t.Errorf("old password of a client: %v", err)
 		}
-		b, err := s.Login(t.Context(), "ada", password("other"))
-		if err != nil {
-			t.Fatal(err)
-		}
+		b := mustLoginWith(t, s, password("other"))
 		defer b.Release()
-		get(t, b, connpool.Want{}).Release()
-		if _, err := a.Get(t.Context(), connpool.Want{}); !imapclient.LoginRefused(err) {
+		get(t, b.session, connpool.Need{}).Release()
+		if _, err := a.session.Get(t.Context(), connpool.Need{}); !imapclient.LoginRefused(err) {
 			t.Errorf("old password after a login with the new one: %v", err)
 		}
 	})

@@ -54,18 +54,33 @@ func (s Session) OnOtherServer(adapt Adapter) {
 // acceptProfile makes p the credential's Profile, or else ends the credential. It reports whether that is
 // still valid. account.mu is held.
 func (cr *Credential) acceptProfile(p *Profile) bool {
-	a := cr.account
-	isExempt := cr.adapt == nil || a.relocation != nil // a Relocation examines the server itself
-	if p == cr.profile || isExempt || slices.Equal(p.personal, cr.profile.personal) && cr.adapt(p, cr.holders) {
+	if cr.adaptTo(p) {
 		cr.profile = p
 		return true
 	}
+	a := cr.account
 	const text = "backend has lost capabilities or changed its namespaces: clients must log in again"
 	if due, before := a.server().oddLines.Due(text); due {
 		a.server().o.Log.Info().Str("user", a.name).Int("and_before", before).Msg(text)
 	}
 	cr.dismiss()
 	return false
+}
+
+// adaptTo prepares the credential's clients for a server with p, and reports whether they can continue.
+// account.mu is held.
+func (cr *Credential) adaptTo(p *Profile) bool {
+	switch {
+	case p == cr.profile:
+		return true
+	case cr.adapt == nil: // nobody relies on the earlier Profile
+		return true
+	case cr.account.relocation != nil: // a Relocation examines the server itself
+		return true
+	case !slices.Equal(p.personal, cr.profile.personal):
+		return false
+	}
+	return cr.adapt(p, cr.holders)
 }
 
 // checkProfile compares the server if the credential has connections, but none with its Profile. account.mu

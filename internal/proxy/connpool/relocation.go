@@ -13,24 +13,6 @@ import (
 	"github.com/starling-mail/starling/mailbox"
 )
 
-// A Relocator finds the successor of a user's place in a pool. P is upstream.Place.
-type Relocator[P any] interface {
-	// Relocated reports whether the user leaves the place for another server of the pool.
-	Relocated() bool
-	// Next waits for the user's next place, which has a Relocator too. The caller has closed its
-	// connections to this one.
-	Next(context.Context) (P, error)
-	// Arrived reports the result of the logins at a place that Next has returned. After an error it
-	// may wait until the pool has judged the server.
-	Arrived(context.Context, error)
-}
-
-// A RelocationCounter is a Relocator whose pool begins only as many moves as its servers can follow.
-type RelocationCounter interface {
-	// CountRelocation counts a relocation as unfinished until done is called, once.
-	CountRelocation() (done func())
-}
-
 // A Relocation takes an account with its credentials to another server of the same storage. Its steps are
 // Suspend, Vacate, Enter, Arrive for each credential, and Resume. If the server is of no use, they begin
 // again. Other requests wait from Suspend until Resume, or until the account is closed.
@@ -48,8 +30,8 @@ func NewRelocation(a *Account, reason *mailbox.Error) *Relocation {
 	return &Relocation{account: a, reason: reason}
 }
 
-// SortHolders is Account.Holders, divided by whether their credentials can log in at another server.
-func SortHolders(a *Account) (movable, others []mailbox.CredentialHolder) {
+// SortHolders is Holders, divided by whether their credentials can log in at another server.
+func (a *Account) SortHolders() (movable, others []mailbox.CredentialHolder) {
 	a.mu.Lock()
 	defer a.mu.Unlock()
 	for _, cr := range a.credentials {

@@ -3,10 +3,12 @@ package connpool_test
 import (
 	"fmt"
 	"net/netip"
+	"sync"
 	"testing"
 	"time"
 
 	"github.com/starling-mail/starling/internal/proxy/connpool"
+	"github.com/starling-mail/starling/internal/proxy/connpool/scheduler"
 	"github.com/starling-mail/starling/internal/proxy/imapclient"
 )
 
@@ -15,7 +17,7 @@ import (
 func TestOneLoginAfterAKick(t *testing.T) {
 	bubble(t, nil, func(t *testing.T, f *backend, s *connpool.Server) {
 		c := logIn(t, s, secret)
-		watchers := []*connpool.Lease{get(t, c.account, connpool.Want{Watch: true}), get(t, c.account, connpool.Want{Watch: true})}
+		watchers := []*connpool.Lease{getWatcher(t, c.session()), getWatcher(t, c.session())}
 		f.cut()
 		_, before := f.count()
 		for _, l := range watchers {
@@ -63,20 +65,28 @@ func TestByeWithoutClose(t *testing.T) {
 // TestWatchersShareThePause: after a temporary refusal, the watchers of a credential do not each
 // try to log in.
 func TestWatchersShareThePause(t *testing.T) {
-	bubble(t, nil, func(t *testing.T, f *backend, s *connpool.Server) {
-		f.set(func() { f.checkable = true })
-		c := logIn(t, s, secret)
-		f.set(func() { f.password, f.refusal = "other", "NO [INUSE] wait" })
-		f.cut()
-		for range 20 {
-			if _, err := c.account.Get(c.ctx, connpool.Want{Watch: true}); err == nil {
-				t.Fatal("a watcher has got a connection")
+	failedLogins := func(count int) (refused int) {
+		bubble(t, nil, func(t *testing.T, f *backend, s *connpool.Server) {
+			f.set(func() { f.checkable = true })
+			c := logIn(t, s, secret)
+			f.set(func() { f.password, f.refusal = "other", "NO [INUSE] wait" })
+			f.cut()
+			var watchers sync.WaitGroup
+			for range count {
+				watchers.Go(func() {
+					if _, err := tryWatch(c.ctx, c.session(), scheduler.WatchInbox); err == nil {
+						t.Error("a watcher has got a connection")
+					}
+				})
 			}
-		}
-		if f.refused != 1 {
-			t.Errorf("%d failed logins", f.refused)
-		}
-	})
+			watchers.Wait()
+			f.set(func() { refused = f.refused })
+		})
+		return refused
+	}
+	if one, many := failedLogins(1), failedLogins(20); one == 0 || many != one {
+		t.Errorf("%d failed logins for 20 watchers, %d for one", many, one)
+	}
 }
 
 // TestLastConnectionsExceedTheMaximum: credentials do not push out each other's last connections.
@@ -106,15 +116,6 @@ func TestCredentialsKeptApart(t *testing.T) {
 		laptop.Alerts().Add("your password expires")
 		if texts, _ := phone.Alerts().After(0); len(texts) > 0 || phone.Key() == laptop.Key() {
 			t.Errorf("alerts %q, keys %d and %d", texts, phone.Key(), laptop.Key())
-		}
-
-		both := []*connpool.Credential{phone, laptop}
-		if first.account.Oldest(both) != laptop {
-			t.Error("the later credential comes first")
-		}
-		laptop.Release(first)
-		if first.account.Oldest(both) != phone {
-			t.Error("a credential without clients comes first")
 		}
 	})
 }
@@ -216,9 +217,9 @@ func TestLimitOfOneAddress(t *testing.T) {
 	bubble(t, forwarding, func(t *testing.T, f *backend, s *connpool.Server) {
 		f.set(func() { f.most, f.limitByAddress = 2, true })
 		other := logIn(t, s, from("192.0.2.1"))
-		other.expectOn(connpool.Want{Fresh: true}, "secret")
+		other.expectOn(connpool.Need{Fresh: true}, "secret")
 		full := logIn(t, s, from("192.0.2.2"))
-		watchAll(t, full.ctx, full.account)
+		watchAll(t, full.ctx, full.session())
 		full.mustRun()
 		f.set(func() { f.others = []string{"phone"} })
 		phone := password("phone")

@@ -26,7 +26,7 @@ func logInMany(t *testing.T, s *connpool.Server, n int) *client {
 
 func (c *client) lease() *connpool.Lease {
 	c.t.Helper()
-	l, err := c.session().Get(c.ctx, connpool.Want{})
+	l, err := c.session().Get(c.ctx, connpool.Need{})
 	if err != nil {
 		c.t.Fatal(err)
 	}
@@ -181,7 +181,7 @@ func TestSessionOutlivesOutage(t *testing.T) {
 		c := logIn(t, s, secret)
 		f.set(func() { f.down = true })
 		f.cut()
-		if _, err := c.run(connpool.Want{}); mailbox.KindOf(err) != mailbox.Unavailable {
+		if _, err := c.run(connpool.Need{}); mailbox.KindOf(err) != mailbox.Unavailable {
 			t.Errorf("a command in the outage: got %v, want the kind Unavailable", err)
 		}
 		inbox := c.startWatcher("INBOX")
@@ -203,7 +203,7 @@ func TestSessionRepeatsOnNewConnection(t *testing.T) {
 		c := logIn(t, s, secret)
 		f.cut()
 		calls := 0
-		err := c.session().Run(c.ctx, connpool.Want{}, func(c *imapclient.Conn) error {
+		err := c.session().Run(c.ctx, connpool.Need{}, func(c *imapclient.Conn) error {
 			calls++
 			return c.Do(t.Context(), &imapclient.Noop{})
 		})
@@ -227,7 +227,7 @@ func TestSessionEndsWithItsPassword(t *testing.T) {
 		f.expectCounts(t, 1, 2)
 
 		f.cut()
-		if _, err := c.run(connpool.Want{}); !imapclient.LoginRefused(err) {
+		if _, err := c.run(connpool.Need{}); !imapclient.LoginRefused(err) {
 			t.Errorf("a command after the kick: got %v, want the refusal of the login", err)
 		}
 		synctest.Wait()
@@ -264,7 +264,7 @@ func TestSessionPin(t *testing.T) {
 	bubble(t, nil, func(t *testing.T, f *backend, s *connpool.Server) {
 		c := logInMany(t, s, 2)
 		c.startWatcher("INBOX")
-		l, err := c.session().Get(c.ctx, connpool.Want{Mailbox: "Other"})
+		l, err := c.session().Get(c.ctx, connpool.Need{Mailbox: "Other"})
 		if err != nil {
 			t.Fatal(err)
 		}
@@ -297,7 +297,7 @@ func TestSessionThrottled(t *testing.T) {
 				f.failing[nc] = "NO Request is throttled. Suggested Backoff Time: 2000 milliseconds"
 			}
 		})
-		if _, err := c.run(connpool.Want{}); err == nil {
+		if _, err := c.run(connpool.Need{}); err == nil {
 			t.Fatal("the command is not refused")
 		}
 		began := time.Now()

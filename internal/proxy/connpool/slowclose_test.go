@@ -13,7 +13,7 @@ import (
 func fillSlowServer(t *testing.T, f *backend, s *connpool.Server, slow time.Duration) *client {
 	f.set(func() { f.most, f.others = 4, []string{"phone"} })
 	c := logIn(t, s, secret)
-	watchAll(t, c.ctx, c.account)
+	watchAll(t, c.ctx, c.session())
 	f.set(func() { f.most = 1 })
 	time.AfterFunc(slow, func() { f.set(func() { f.most = 4 }) })
 	return c
@@ -60,7 +60,7 @@ func TestRoomIsKeptForALogin(t *testing.T) {
 		laptop := fillSlowServer(t, f, s, slow)
 		for after := 100 * time.Millisecond; after < slow; after += 100 * time.Millisecond {
 			time.AfterFunc(after, func() {
-				if laptop.account.CanWatch() {
+				if _, err := watch(t, laptop.ctx, laptop.session(), true); err == nil {
 					t.Errorf("after %v a watcher can take the room", after)
 				}
 			})

@@ -87,7 +87,7 @@ func (e *exchange) connect(context.Context, string, string) (net.Conn, error) {
 }
 
 // withExchange runs f with an account that has one client.
-func withExchange(t *testing.T, f func(t *testing.T, e *exchange, a *connpool.Account, write func() error)) {
+func withExchange(t *testing.T, f func(t *testing.T, e *exchange, a connpool.Session, write func() error)) {
 	synctest.Test(t, func(t *testing.T) {
 		e := new(exchange)
 		o := connpool.DefaultOptions(&imapclient.Dialer{Addr: "mail.example.org:143", Security: imapclient.Plain,
@@ -100,22 +100,20 @@ func withExchange(t *testing.T, f func(t *testing.T, e *exchange, a *connpool.Ac
 		if err != nil {
 			t.Fatal(err)
 		}
-		a.CredentialOf(login).Hold(e)
-		f(t, e, a, func() error {
-			return a.Run(t.Context(), connpool.Want{}, false, func(c *imapclient.Conn) error { return c.Do(t.Context(), &imapclient.Create{Mailbox: "x"}) })
+		session := connpool.Session{Credential: a.CredentialOf(login)}
+		session.Credential.Hold(e)
+		f(t, e, session, func() error {
+			return runOnce(t.Context(), session, &imapclient.Create{Mailbox: "x"})
 		})
 	})
 }
 
 func TestConnectionsAreReplacedBeforeExpiry(t *testing.T) {
-	withExchange(t, func(t *testing.T, e *exchange, a *connpool.Account, write func() error) {
-		watcher, err := a.Get(t.Context(), connpool.Want{Watch: true})
-		if err != nil {
-			t.Fatal(err)
-		}
+	withExchange(t, func(t *testing.T, e *exchange, a connpool.Session, write func() error) {
 		begun := time.Now()
+		watcher := getWatcher(t, a)
 		<-watcher.Preempted()
-		if !watcher.Outdated() || time.Since(begun).Truncate(time.Minute) != 50*time.Minute {
+		if time.Since(begun).Truncate(time.Minute) != 50*time.Minute {
 			t.Errorf("preempted after %v", time.Since(begun))
 		}
 		watcher.Release()
@@ -134,7 +132,7 @@ func TestConnectionsAreReplacedBeforeExpiry(t *testing.T) {
 }
 
 func TestClientOutlivesOutageOfTokens(t *testing.T) {
-	withExchange(t, func(t *testing.T, e *exchange, _ *connpool.Account, write func() error) {
+	withExchange(t, func(t *testing.T, e *exchange, _ connpool.Session, write func() error) {
 		e.locked(func() { e.failure = &mailbox.Error{Kind: mailbox.Unavailable} })
 		time.Sleep(59 * time.Minute)
 		if err := write(); err != nil {
@@ -164,7 +162,7 @@ func TestClientEndsWithItsTokens(t *testing.T) {
 		"revoked": func(e *exchange) { e.failure = &mailbox.Error{Kind: mailbox.NoPerm, Text: "revoked"} },
 		"refused": func(e *exchange) { e.answer = "$ NO AUTHENTICATE failed." },
 	} {
-		withExchange(t, func(t *testing.T, e *exchange, _ *connpool.Account, _ func() error) {
+		withExchange(t, func(t *testing.T, e *exchange, _ connpool.Session, _ func() error) {
 			e.locked(func() { change(e) })
 			time.Sleep(61 * time.Minute)
 			e.locked(func() {

@@ -12,8 +12,7 @@ import (
 	"github.com/starling-mail/starling/internal/proxy/imapclient"
 )
 
-// This file tells a server that cannot be connected to from one that is full, slow or throttling. Its
-// exported functions are no methods, because those of Server are public through package pool.
+// This file tells a server that cannot be connected to from one that is full, slow or throttling.
 
 // A connectError means that a connection has failed before the server's greeting.
 type connectError struct{ error }
@@ -46,25 +45,25 @@ func (s *Server) backoffError() error {
 }
 
 // RefusesTCP reports whether the last TCP connection has failed at all addresses of the server.
-func RefusesTCP(s *Server) bool {
+func (s *Server) RefusesTCP() bool {
 	dialer := s.o.Dialer
 	return dialer.Addresses != nil && dialer.Addresses.IsDown(dialer.Addr)
 }
 
 // HasConnections reports whether any account has an open connection.
-func HasConnections(s *Server) bool {
+func (s *Server) HasConnections() bool {
 	now := time.Now()
 	return slices.ContainsFunc(s.inUse(), func(a *Account) bool { return a.countOpen(now) > 0 })
 }
 
 // RetryTCP renews the result of RefusesTCP, if a new client's login would try the server now. It does not
 // await the greeting: the client's own login does, so a slow server costs no more time than without RetryTCP.
-func RetryTCP(ctx context.Context, s *Server) {
+func (s *Server) RetryTCP(ctx context.Context) {
 	turn, err := s.awaitTurn(ctx, &attempt{evict: scheduler.LastCommand})
 	if err != nil {
 		return
 	}
-	if RefusesTCP(s) { // otherwise the attempt before this one has succeeded
+	if s.RefusesTCP() { // otherwise the attempt before this one has succeeded
 		err = s.tryTCP(ctx)
 	}
 	outcome := scheduler.Inconclusive

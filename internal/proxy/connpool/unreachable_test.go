@@ -62,7 +62,7 @@ func TestKindsOfFailure(t *testing.T) {
 						t.Errorf("%v is a ConnectError: %t", err, cannotConnect)
 					}
 				}
-				if got := connpool.RefusesTCP(s); got != c.refusesTCP {
+				if got := s.RefusesTCP(); got != c.refusesTCP {
 					t.Errorf("RefusesTCP is %t", got)
 				}
 			})
@@ -85,8 +85,8 @@ func TestRetryTCP(t *testing.T) {
 
 			f.set(func() { f.down = false })
 			began := time.Now()
-			connpool.RetryTCP(t.Context(), s)
-			if connpool.RefusesTCP(s) {
+			s.RetryTCP(t.Context())
+			if s.RefusesTCP() {
 				t.Error("the server's return is not noticed")
 			}
 			mustLogin(t, s).Release()
@@ -97,7 +97,7 @@ func TestRetryTCP(t *testing.T) {
 		return attempts
 	}
 	byLogins := attemptsOf(func(s *connpool.Server) { _, _ = s.Login(context.Background(), "ada", secret) })
-	byRetries := attemptsOf(func(s *connpool.Server) { connpool.RetryTCP(context.Background(), s) })
+	byRetries := attemptsOf(func(s *connpool.Server) { s.RetryTCP(context.Background()) })
 	const jitter = 10
 	if byRetries > byLogins+jitter || byRetries < byLogins-jitter {
 		t.Errorf("got %d attempts, but logins cause %d", byRetries, byLogins)
@@ -131,10 +131,10 @@ func TestPostLoginRefusalOfConnectedClient(t *testing.T) {
 		first := c.lease()
 		impatient, cancel := context.WithTimeout(c.ctx, 100*time.Millisecond)
 		defer cancel()
-		_ = c.session().Run(impatient, connpool.Want{Fresh: true}, func(*imapclient.Conn) error { return nil })
+		_ = c.session().Run(impatient, connpool.Need{Fresh: true}, func(*imapclient.Conn) error { return nil })
 		turnsAway = false
 		began := time.Now()
-		c.expectOn(connpool.Want{Fresh: true}, "toor")
+		c.expectOn(connpool.Need{Fresh: true}, "toor")
 		if waited := time.Since(began); waited > connpool.DefaultOptions(nil).BackoffMin {
 			t.Errorf("the next login has waited for %v", waited)
 		}
@@ -142,7 +142,7 @@ func TestPostLoginRefusalOfConnectedClient(t *testing.T) {
 
 		turnsAway = true
 		f.cut()
-		if _, err := c.run(connpool.Want{}); err == nil || !strings.Contains(err.Error(), "account disabled") {
+		if _, err := c.run(connpool.Need{}); err == nil || !strings.Contains(err.Error(), "account disabled") {
 			t.Errorf("got %v, want the server's text", err)
 		}
 		turnsAway = false

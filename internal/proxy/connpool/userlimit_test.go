@@ -12,6 +12,7 @@ import (
 	"github.com/rs/zerolog"
 
 	"github.com/starling-mail/starling/internal/proxy/connpool"
+	"github.com/starling-mail/starling/internal/proxy/connpool/scheduler"
 	"github.com/starling-mail/starling/mailbox"
 )
 
@@ -22,8 +23,12 @@ func later(d time.Duration) {
 }
 
 // watch leases a watcher's connection, and releases it when it is preempted or the test ends.
-func watch(t *testing.T, ctx context.Context, a *connpool.Account, optional bool) (*connpool.Lease, error) {
-	l, err := a.Get(ctx, connpool.Want{Watch: true, Optional: optional})
+func watch(t *testing.T, ctx context.Context, s connpool.Session, optional bool) (*connpool.Lease, error) {
+	kind := scheduler.WatchInbox
+	if optional {
+		kind = scheduler.Watch
+	}
+	l, err := tryWatch(ctx, s, kind)
 	if err != nil {
 		return nil, err
 	}
@@ -38,11 +43,11 @@ func watch(t *testing.T, ctx context.Context, a *connpool.Account, optional bool
 }
 
 // watchAll takes one main watcher and as many optional ones as the pool grants.
-func watchAll(t *testing.T, ctx context.Context, a *connpool.Account) (leases []*connpool.Lease) {
+func watchAll(t *testing.T, ctx context.Context, s connpool.Session) (leases []*connpool.Lease) {
 	t.Helper()
 	for {
-		l, err := watch(t, ctx, a, len(leases) > 0)
-		if errors.Is(err, connpool.ErrWatchers) {
+		l, err := watch(t, ctx, s, len(leases) > 0)
+		if errors.Is(err, errDegraded) {
 			return leases
 		}
 		if err != nil {
@@ -68,7 +73,7 @@ func TestCommandPreemptsWatcher(t *testing.T) {
 		bubble(t, nil, func(t *testing.T, f *backend, s *connpool.Server) {
 			f.set(func() { f.most = limit })
 			c := logIn(t, s, secret)
-			watchers := watchAll(t, c.ctx, c.account)
+			watchers := watchAll(t, c.ctx, c.session())
 			if len(watchers) != limit {
 				t.Fatalf("%d watchers at a limit of %d", len(watchers), limit)
 			}
@@ -85,26 +90,11 @@ func TestCommandPreemptsWatcher(t *testing.T) {
 			}
 			later(time.Minute / 2)
 			c.mustRun()
-			if _, err := watch(t, c.ctx, c.account, false); err != nil {
+			if _, err := watch(t, c.ctx, c.session(), false); err != nil {
 				t.Errorf("limit %d: the main watcher does not get the idle connection: %v", limit, err)
 			}
 		})
 	}
-}
-
-// TestDeafWatcherIsClosed: a watcher that does not react to its preemption delays a command only
-// briefly.
-func TestDeafWatcherIsClosed(t *testing.T) {
-	bubble(t, nil, func(t *testing.T, f *backend, s *connpool.Server) {
-		f.set(func() { f.most = 1 })
-		c := logIn(t, s, secret)
-		deaf := get(t, c.account, connpool.Want{Watch: true})
-		defer deaf.Release()
-		c.mustRun()
-		if deaf.Err() == nil {
-			t.Error("the watcher's connection is still open")
-		}
-	})
 }
 
 // TestSlowCommandsRefuseNobody: at the limit, a command waits for another one, however long that takes.
@@ -112,9 +102,9 @@ func TestSlowCommandsRefuseNobody(t *testing.T) {
 	bubble(t, nil, func(t *testing.T, f *backend, s *connpool.Server) {
 		f.set(func() { f.most = 1 })
 		c := logIn(t, s, secret)
-		first := get(t, c.account, connpool.Want{})
+		first := get(t, c.session(), connpool.Need{})
 		time.AfterFunc(10*time.Minute, first.Release)
-		second := get(t, c.account, connpool.Want{})
+		second := get(t, c.session(), connpool.Need{})
 		defer second.Release()
 		if second.Conn != first.Conn {
 			t.Error("the second command has not waited for the first one")
@@ -129,12 +119,12 @@ func TestLoginAtLimitOfTwo(t *testing.T) {
 		bubble(t, func(o *connpool.Options) { o.Trust = 0 }, func(t *testing.T, f *backend, s *connpool.Server) {
 			f.set(func() { f.most, f.others = 2, []string{"phone"} })
 			first := logIn(t, s, secret)
-			watchAll(t, first.ctx, first.account)
+			watchAll(t, first.ctx, first.session())
 			other := logIn(t, s, password(second))
 			for range 3 {
 				first.expect("secret")
 				other.expect(second)
-				if _, err := watch(t, first.ctx, first.account, false); err != nil {
+				if _, err := watch(t, first.ctx, first.session(), false); err != nil {
 					t.Errorf("%s: no watcher: %v", second, err)
 				}
 				later(time.Minute)
@@ -153,17 +143,17 @@ func TestLimitIsTestedAgain(t *testing.T) {
 		c := logIn(t, s, secret)
 		for range 3 {
 			later(time.Minute)
-			watchAll(t, c.ctx, c.account)
+			watchAll(t, c.ctx, c.session())
 		}
 		if text := log.take(); !strings.Contains(text, "backend limits the connections of a user") || strings.Count(text, "\n") != 1 {
 			t.Errorf("the log has these lines, want one about the limit: %s", text)
 		}
 		f.set(func() { f.most = 0 })
-		if c.account.CanWatch() {
+		if _, err := watch(t, c.ctx, c.session(), true); err == nil {
 			t.Error("the limit does not count")
 		}
 		later(5 * time.Second)
-		if n := len(watchAll(t, c.ctx, c.account)); n != connpool.DefaultOptions(nil).MaxWatchers-3 {
+		if n := len(watchAll(t, c.ctx, c.session())); n != connpool.DefaultOptions(nil).MaxWatchers-3 {
 			t.Errorf("%d more watchers when there is room", n)
 		}
 	})
@@ -180,7 +170,7 @@ func TestRestartIsNoLimit(t *testing.T) {
 		}
 		f.cut()
 		f.set(func() { f.perAddress = 0 })
-		if n := len(watchAll(t, c.ctx, c.account)); n != connpool.DefaultOptions(nil).MaxWatchers {
+		if n := len(watchAll(t, c.ctx, c.session())); n != connpool.DefaultOptions(nil).MaxWatchers {
 			t.Errorf("%d watchers after the restart", n)
 		}
 		if text := log.take(); text != "" {
@@ -218,7 +208,7 @@ func TestRoomFromAnotherNode(t *testing.T) {
 	bubble(t, nil, func(t *testing.T, f *backend, s *connpool.Server) {
 		f.set(func() { f.most = 2 })
 		here := logIn(t, s, secret)
-		watchers := watchAll(t, here.ctx, here.account)
+		watchers := watchAll(t, here.ctx, here.session())
 		o := f.options()
 		o.MakeRoom = func(context.Context, string) bool { return here.account.MakeRoom() }
 		otherNode := connpool.New(o)
@@ -236,13 +226,11 @@ func TestLoginWaitsForACommand(t *testing.T) {
 	for _, elsewhere := range []bool{false, true} {
 		bubble(t, func(o *connpool.Options) { o.Trust = 0 }, func(t *testing.T, f *backend, s *connpool.Server) {
 			f.set(func() { f.most = 2 })
-			busy := logIn(t, s, secret)
-			download, err := busy.account.Stream(busy.ctx, connpool.Want{})
-			if err != nil {
-				t.Fatal(err)
-			}
+			busy := logInMany(t, s, 2)
+			download := busy.lease()
 			defer download.Release()
-			command := get(t, busy.account, connpool.Want{})
+			later(100 * time.Millisecond) // the command that has run longest counts as the download
+			command := get(t, busy.session(), connpool.Need{})
 			time.AfterFunc(time.Second, func() {
 				if command.Err() != nil {
 					t.Error("a command was cut off")
@@ -269,8 +257,8 @@ func TestOptionalWatcherYieldsFirst(t *testing.T) {
 	bubble(t, nil, func(t *testing.T, f *backend, s *connpool.Server) {
 		f.set(func() { f.most = 2 })
 		c := logIn(t, s, secret)
-		optional, _ := watch(t, c.ctx, c.account, true)
-		main, _ := watch(t, c.ctx, c.account, false)
+		optional, _ := watch(t, c.ctx, c.session(), true)
+		main, _ := watch(t, c.ctx, c.session(), false)
 		c.mustRun()
 		if !preempted(optional) || preempted(main) {
 			t.Error("the command has preempted the main watcher")
@@ -284,18 +272,18 @@ func TestWatcherReturnsAfterTheCommand(t *testing.T) {
 	bubble(t, nil, func(t *testing.T, f *backend, s *connpool.Server) {
 		f.set(func() { f.most = 1 })
 		c := logIn(t, s, secret)
-		first := get(t, c.account, connpool.Want{Watch: true})
+		first := getWatcher(t, c.session())
 		returned := make(chan *connpool.Lease)
 		go func() {
 			<-first.Preempted()
 			first.Release()
-			again, err := c.account.Get(c.ctx, connpool.Want{Watch: true})
+			again, err := tryWatch(c.ctx, c.session(), scheduler.WatchInbox)
 			if err != nil {
 				t.Error(err)
 			}
 			returned <- again
 		}()
-		command := get(t, c.account, connpool.Want{})
+		command := get(t, c.session(), connpool.Need{})
 		later(50 * time.Millisecond)
 		command.Release()
 		if again := <-returned; again != nil {
@@ -312,7 +300,7 @@ func TestNewPasswordAtTheLimit(t *testing.T) {
 	bubble(t, nil, func(t *testing.T, f *backend, s *connpool.Server) {
 		f.set(func() { f.most, f.others = 2, []string{"phone"} })
 		laptop := logIn(t, s, secret)
-		watcher, _ := watch(t, laptop.ctx, laptop.account, false)
+		watcher, _ := watch(t, laptop.ctx, laptop.session(), false)
 		logIn(t, s, password("phone"))
 		if preempted(watcher) {
 			t.Error("the watcher has lost its connection")

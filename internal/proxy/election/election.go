@@ -14,9 +14,15 @@ import (
 // Peers are the other nodes, see cluster.Peers. An error of Ask that is a *mailbox.Error, of another
 // kind than Unavailable, means that the node takes no part in elections.
 type Peers interface {
+	// Self returns this node's name.
 	Self() string
+	// Others returns the names of the other nodes that answer requests.
 	Others() []string
+	// Changed returns a channel that is closed at the next change of Others. After that, call
+	// Changed again for a new channel.
 	Changed() <-chan struct{}
+	// Ask sends a request to another node and returns its reply. If ctx ends first, Ask returns an
+	// error. Even after an error, the other node may have handled the request or may handle it later.
 	Ask(ctx context.Context, to string, request []byte) ([]byte, error)
 }
 

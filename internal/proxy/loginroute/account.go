@@ -3,7 +3,7 @@
 //
 // A caller gets an [Account] from [Rules.Begin], adds the answer of its lookup, and calls
 // [Account.Complete]. [Router.Follow] then connects, and tries another server if the user has
-// moved. Package proxy and upstream.Store.Verify differ only in their lookups.
+// moved.
 package loginroute
 
 import (

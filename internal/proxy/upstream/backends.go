@@ -4,8 +4,6 @@ import (
 	"context"
 	"slices"
 	"sync"
-
-	"github.com/starling-mail/starling/internal/proxy/connpool"
 )
 
 // Serves reports whether the user with this normalised name belongs to one of the servers.
@@ -31,14 +29,14 @@ func (s *Store) serverNamed(name string) *server {
 
 // Unreachable reports whether TCP connections to all addresses of all servers fail, and no connection
 // is left open. If that was so, it first tries again, as often as logins would. The result is false
-// if a server has Locate or ManyServers, or its Dialer has no Addresses.
+// if a server has ManyServers, or its Dialer has no Addresses.
 func (s *Store) Unreachable(ctx context.Context) bool {
 	servers := s.serverList()
-	mayAccept := func(sv *server) bool { return sv.placed != nil || !connpool.RefusesTCP(sv.Server) }
+	mayAccept := func(sv *server) bool { return sv.placed != nil || !sv.RefusesTCP() }
 	if len(servers) == 0 || slices.ContainsFunc(servers, mayAccept) {
 		return false
 	}
-	isConnected := func(sv *server) bool { return connpool.HasConnections(sv.Server) }
+	isConnected := func(sv *server) bool { return sv.HasConnections() }
 	relayed := s.relays.Load().find(func(*relayedSession) bool { return true })
 	if len(relayed) > 0 || slices.ContainsFunc(servers, isConnected) {
 		return false
@@ -49,7 +47,7 @@ func (s *Store) Unreachable(ctx context.Context) bool {
 	var attempts sync.WaitGroup
 	for _, sv := range servers {
 		attempts.Go(func() {
-			connpool.RetryTCP(ctx, sv.Server)
+			sv.RetryTCP(ctx)
 			if mayAccept(sv) {
 				cancel() // its users must not wait for the timeouts of other servers
 			}
@@ -57,17 +55,4 @@ func (s *Store) Unreachable(ctx context.Context) bool {
 	}
 	attempts.Wait()
 	return !slices.ContainsFunc(servers, mayAccept)
-}
-
-// Mechanisms returns the token mechanisms that at least one server accepts.
-func (s *Store) Mechanisms() []string {
-	var all []string
-	for _, sv := range s.serverList() {
-		for _, m := range sv.o.Mechanisms {
-			if !slices.Contains(all, m) {
-				all = append(all, m)
-			}
-		}
-	}
-	return all
 }

@@ -266,10 +266,33 @@ func (b *box) event(kind mailbox.EventKind) mailbox.Event {
 	return mailbox.Event{Kind: kind, Account: b.Account, Mailbox: b.ID, Name: swapDelimiters(b.name, b.session.delimiter)}
 }
 
-// want returns the request for a connection to this mailbox's server. The pool prefers a connection
-// that has the mailbox selected.
-func (b *box) want(readOnly bool) connpool.Want {
-	return connpool.Want{Mailbox: b.name, UIDValidity: b.uidValidity, ReadOnly: readOnly}
+// A wantedMailbox is the mailbox that a connection must have selected for a command.
+type wantedMailbox struct {
+	name string
+	// uidValidity distinguishes the mailbox from an earlier one with the same name. If it is 0, it is not
+	// known, and the caller must select the mailbox again.
+	uidValidity uint32
+	readOnly    bool // EXAMINE is enough
+}
+
+// want returns b as a wanted mailbox.
+func (b *box) want(readOnly bool) wantedMailbox {
+	return wantedMailbox{name: b.name, uidValidity: b.uidValidity, readOnly: readOnly}
+}
+
+// suits reports whether a connection with this selected mailbox has the wanted one.
+func (w wantedMailbox) suits(s imapclient.Selected) bool {
+	sameMailbox := w.name != "" && s.Name == w.name && (w.uidValidity == 0 || s.UIDValidity == w.uidValidity)
+	return sameMailbox && (w.readOnly || !s.ReadOnly)
+}
+
+// need returns the request for a connection that has the mailbox selected, if possible.
+func (w wantedMailbox) need() connpool.Need {
+	need := connpool.Need{Mailbox: w.name}
+	if w.uidValidity != 0 {
+		need.Near = w.name
+	}
+	return need
 }
 
 // A selectMode chooses between SELECT and EXAMINE, like imapclient.Select.ReadOnly.
@@ -286,7 +309,7 @@ const (
 // changes on c.
 func (s *Store) selectBox(ctx context.Context, b *box, c *imapclient.Conn, mode selectMode) (before bool, err error) {
 	b.noteUse(c)
-	if w := b.want(mode == selectReadOnly); w.Suits(c.Selected()) {
+	if w := b.want(mode == selectReadOnly); w.suits(c.Selected()) {
 		return true, nil
 	}
 	return false, s.reselectBox(ctx, b, c, mode)

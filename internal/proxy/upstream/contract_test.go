@@ -4,7 +4,6 @@ import (
 	"context"
 	"fmt"
 	"maps"
-	"net/netip"
 	"sync/atomic"
 	"testing"
 	"time"
@@ -35,7 +34,7 @@ func (s *contractStore) Stats() mailstore.Stats { return s.others.Stats() }
 // AddUser logs in as one of the server's users.
 func (s *contractStore) AddUser(ctx context.Context, _ mailbox.User, _ []mailstore.NewMailbox) (mailbox.User, error) {
 	name := s.next()
-	return s.Verify(ctx, netip.Addr{}, name, Credentials{User: name, Password: "secret"})
+	return s.LogInAs(ctx, name, "secret")
 }
 
 // notForProxies has the guarantees and the tests of storetest that no proxy can pass, by their

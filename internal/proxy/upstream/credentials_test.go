@@ -1,14 +1,11 @@
 package upstream_test
 
 import (
-	"context"
 	"fmt"
-	"slices"
 	"strings"
 	"testing"
 	"time"
 
-	"github.com/starling-mail/starling/internal/proxy/imapclient"
 	"github.com/starling-mail/starling/internal/proxy/upstream"
 )
 
@@ -17,23 +14,13 @@ func forEachLogin(t *testing.T, f func(s *site)) {
 	for _, how := range []string{"own", "master", "lookup"} {
 		for nodes := 1; nodes <= 2; nodes++ {
 			t.Run(fmt.Sprint(how, "/", nodes), func(t *testing.T) {
-				var current *site
-				onSite(t, nodes, func(o *upstream.ServerOptions) {
+				onSite(t, nodes, func(o *upstream.ServerOptions) { o.ManyServers = how == "lookup" }, func(s *site) {
 					switch how {
 					case "master":
-						o.Master = &upstream.Master{User: "root", Password: "toor", Separator: "*"}
+						s.route = withMaster
 					case "lookup":
-						o.Locate = func(_ context.Context, q upstream.Question) (p upstream.Place, err error) {
-							current.set(func() {
-								if p.Auth = new(imapclient.Password("ada", "toor")); !slices.Contains(current.passwords, q.Password) {
-									err = upstream.ErrCredentials
-								}
-							})
-							return p, err
-						}
+						s.route = s.byLookup
 					}
-				}, func(s *site) {
-					current = s
 					f(s)
 				})
 			})

@@ -247,24 +247,19 @@ func TestDeltaOfDovecot(t *testing.T) {
 	testhost.NeedReal(t)
 	d := upstreamtest.Dovecot(t, dovecot.Config{})
 	o := connpool.DefaultOptions(&imapclient.Dialer{Addr: d.IMAPS, TLS: &tls.Config{InsecureSkipVerify: true}, Limits: imapclient.DefaultLimits(), Timeouts: imapclient.DefaultTimeouts()})
-	s := connpool.NewStandalone(o)
+	s := connpool.New(o)
 	defer s.Close()
-	a, err := s.Login(t.Context(), "ada", connpool.Login{Auth: imapclient.SASLPlain("", "ada", "secret")})
-	if err != nil {
-		t.Fatal(err)
-	}
-	defer a.Release()
-	get := func(w connpool.Want) *connpool.Lease {
-		l, err := a.Get(t.Context(), w)
+	connect := func() *imapclient.Conn {
+		c, err := s.Connect(t.Context(), "ada", connpool.Login{Auth: imapclient.SASLPlain("", "ada", "secret")})
 		if err != nil {
 			t.Fatal(err)
 		}
-		return l
+		return c
 	}
-	work, look := get(connpool.Want{}), get(connpool.Want{Watch: true})
-	defer work.Release()
-	defer look.Release()
-	do := func(l *connpool.Lease, cmds ...imapclient.Command) {
+	work, look := connect(), connect()
+	defer work.Close()
+	defer look.Close()
+	do := func(l *imapclient.Conn, cmds ...imapclient.Command) {
 		t.Helper()
 		if err := l.Do(t.Context(), cmds...); err != nil {
 			t.Fatal(err)

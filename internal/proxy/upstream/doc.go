@@ -25,13 +25,12 @@
 //
 // Logins:
 //
-//	login*.go              with a route from the caller, as imapd logs in
+//	login*.go              on the route that the caller has found
 //	place.go, affinity.go  the server of a user
 //	evict.go               ends the clients that must leave it
 //	relocation*.go         takes idle clients to another server of a pool
 //	generation.go          keeps the caches of those servers apart
 //	relaymode*.go          clients with a connection of their own
-//	verify.go, service.go  only for other programs: logins without a route, and other protocols
 //
 // The commands of clients:
 //
@@ -70,6 +69,5 @@
 //	hint.go, writehint.go                hints after deliveries, and after writes
 //	noderequest.go                       requests of other nodes
 //
-// usage.go, userstate.go and watchstate.go describe accounts for administrators. released.go has
-// deprecated names.
+// usage.go, userstate.go and watchstate.go describe accounts for administrators.
 package upstream

@@ -44,7 +44,7 @@ func answerTime(a *connpool.Account, plan *ending.Plan) time.Duration {
 	if plan.Urgent() {
 		return evictInterval
 	}
-	return max(connpool.CheckTimeout(a), evictInterval)
+	return max(a.CheckTimeout(), evictInterval)
 }
 
 // evictAccount adds the clients of an account to a planned end. After its end, only commands without a client can

@@ -215,7 +215,7 @@ func (s *Store) restoreDeleted(ctx context.Context, b *box, c *imapclient.Conn, 
 	if c.Err() == nil {
 		return storeDeleted(ctx, c, uids, imap.StoreFlagsAdd)
 	}
-	err := b.session.Run(ctx, b.want(false), func(c *imapclient.Conn) error {
+	err := b.session.Run(ctx, b.want(false).need(), func(c *imapclient.Conn) error {
 		if _, err := s.selectBox(ctx, b, c, selectWritable); err != nil {
 			return err
 		}

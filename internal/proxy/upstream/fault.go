@@ -147,12 +147,12 @@ func (e concealedAnswer) Unwrap() error { return e.error }
 // ServerText returns the server's answer, for package auth.
 func (e concealedAnswer) ServerText() string { return e.text }
 
-// refusal returns the error for a login that has failed because of cause.
-func (l *RoutedLogin) refusal(cause error) error {
+// loginRefusal returns the error for a login that has failed because of cause.
+func loginRefusal(cause error) error {
 	meaning := refusal(cause)
 	e, answered := errors.AsType[*imapclient.StatusError](cause)
 	_, hasAnswer := errors.AsType[*imapclient.StatusError](meaning)
-	if !l.KeepAnswer || !answered || hasAnswer {
+	if !answered || hasAnswer {
 		return meaning
 	}
 	text := oneLine(e.Text)

@@ -4,7 +4,6 @@ import (
 	"errors"
 	"fmt"
 	"io"
-	"net/netip"
 	"strings"
 	"testing"
 	"time"
@@ -156,7 +155,7 @@ func TestThrottled(t *testing.T) {
 				if k := mailbox.KindOf(err); k != mailbox.Unavailable && k != mailbox.Limit {
 					t.Fatalf("INBOX: %v", err)
 				}
-				_, err = s.Verify(s.Context(), netip.Addr{}, "ada", Credentials{User: "ada", Password: "secret"})
+				_, err = s.LogInAs(s.Context(), "ada", "secret")
 				if err == nil || errors.Is(err, ErrCredentials) {
 					t.Fatalf("login: %v", err)
 				}

@@ -53,7 +53,7 @@ func (f *fetcher) newAnswer(ctx context.Context, box mailbox.ID, uids, gaps imap
 	a := &fetchAnswer{ctx: ctx, fetcher: f, gaps: gaps, request: newRequest(items)}
 	a.current = newHeldMessage(a.request)
 	a.target, a.err = f.find(ctx, box)
-	a.box = boxKey{box, a.target.want.UIDValidity, a.target.owner}
+	a.box = boxKey{box, a.target.want.uidValidity, a.target.owner}
 	a.pending = f.cache.begin(a.box)
 	a.missing = slices.Clone(uids)
 	a.usesCache = a.request.cacheable()

@@ -38,25 +38,26 @@ var inbox = mailbox.ID{1}
 // readOn returns a reader of ada's INBOX on a server.
 func readOn(t testing.TB, d *imapclient.Dialer) *reader {
 	t.Helper()
-	s := connpool.NewStandalone(connpool.DefaultOptions(d))
+	s := connpool.New(connpool.DefaultOptions(d))
 	t.Cleanup(s.Close)
-	a, err := s.Login(t.Context(), "ada", connpool.Login{Auth: imapclient.Password("ada", "secret")})
+	a, err := s.Login(t.Context(), "ada", adaLogin)
 	if err != nil {
 		t.Fatal(err)
 	}
 	t.Cleanup(a.Release)
+	session := connpool.Session{Credential: a.CredentialOf(adaLogin)}
 	r := &reader{t: t}
 	uv := uint32(7)
 	if d.Connect == nil {
 		sel := imapclient.Select{Mailbox: "INBOX", ReadOnly: true}
-		if err := a.Run(t.Context(), connpool.Want{}, false, func(c *imapclient.Conn) error { return c.Do(t.Context(), &sel) }); err != nil {
+		if err := session.Run(t.Context(), connpool.Need{}, func(c *imapclient.Conn) error { return c.Do(t.Context(), &sel) }); err != nil {
 			t.Fatal(err)
 		}
 		uv = sel.UIDValidity
 	}
 	p := readTarget{
-		session: connpool.Session{Credential: a.CredentialFor(t.Context(), nil)},
-		want:    connpool.Want{Mailbox: "INBOX", UIDValidity: uv, ReadOnly: true},
+		session: session,
+		want:    wantedMailbox{name: "INBOX", uidValidity: uv, readOnly: true},
 		noteUse: func(*imapclient.Conn) {},
 		gone:    func(k mailbox.EventKind) { r.gone = append(r.gone, k) },
 	}
@@ -455,7 +456,7 @@ func TestSlowReaders(t *testing.T) {
 			defer a.Close()
 		}
 		began := time.Now()
-		err = p.session.Run(t.Context(), connpool.Want{}, func(c *imapclient.Conn) error { return c.Do(t.Context(), &imapclient.Noop{}) })
+		err = p.session.Run(t.Context(), connpool.Need{}, func(c *imapclient.Conn) error { return c.Do(t.Context(), &imapclient.Noop{}) })
 		if waited := time.Since(began); err != nil || waited > time.Second {
 			t.Errorf("after %v: %v", waited, err)
 		}

@@ -23,10 +23,12 @@ import (
 type fleet struct {
 	*testStore
 	servers map[string]*scriptedServer // by address
+	// route completes a login, as package proxy does.
+	route func(*RoutedLogin)
 
 	mu      sync.Mutex
-	places  map[string]Place // by user
-	asked   []Question
+	places  map[string]Place          // by user
+	routed  int                       // calls of setPlace
 	users   map[*imaptest.Conn]string // "user server" of each connection after its login
 	logins  map[mailbox.AccountID]int
 	refuses string // a password that all servers refuse
@@ -47,7 +49,8 @@ func newFleet(t *testing.T, names string, change func(*ServerOptions)) *fleet {
 		f.servers[name+":143"] = s
 	}
 	o := options(&imapclient.Dialer{Addr: "home:143", Security: imapclient.Plain, Limits: imapclient.DefaultLimits(), Timeouts: imapclient.DefaultTimeouts(), Connect: f.connect})
-	o.Locate = f.locate
+	o.ManyServers = true
+	f.route = f.setPlace
 	if change != nil {
 		change(&o)
 	}
@@ -93,15 +96,12 @@ func (f *fleet) loggedIn(c *imaptest.Conn, server, login string) string {
 	return ""
 }
 
-func (f *fleet) locate(_ context.Context, q Question) (Place, error) {
+// setPlace gives a login the present place of its user.
+func (f *fleet) setPlace(l *RoutedLogin) {
 	f.mu.Lock()
 	defer f.mu.Unlock()
-	f.asked = append(f.asked, q)
-	p, ok := f.places[q.User]
-	if !ok {
-		return p, errors.New("the source is down")
-	}
-	return p, nil
+	f.routed++
+	l.Place = new(f.places[l.User])
 }
 
 // at sets the server of a user.
@@ -109,15 +109,6 @@ func (f *fleet) at(user, server string) {
 	f.mu.Lock()
 	defer f.mu.Unlock()
 	f.places[user] = Place{Address: server + ":143", Security: imapclient.Plain}
-}
-
-// questions returns the number of questions since the last call.
-func (f *fleet) questions() int {
-	f.mu.Lock()
-	defer f.mu.Unlock()
-	n := len(f.asked)
-	f.asked = nil
-	return n
 }
 
 // logOut ends the clients of an account after some time, as imapserver does.
@@ -131,8 +122,21 @@ func (f *fleet) logOut(id mailbox.AccountID) {
 	}
 }
 
+// logIn repeats a login some times while the user moves, as loginroute.Router does.
+func (f *fleet) logIn(ctx context.Context, user, password string) (mailbox.User, error) {
+	for range 8 {
+		l := f.LoginOf(netip.MustParseAddr("192.0.2.7"), user, password)
+		f.route(&l)
+		u, err := f.LogIn(ctx, l)
+		if !errors.Is(err, ErrMoved) {
+			return u, err
+		}
+	}
+	return mailbox.User{}, unavailable(ErrMoved)
+}
+
 func (f *fleet) client(user, password string) (mailbox.AccountID, error) {
-	u, err := f.Verify(f.Context(), netip.MustParseAddr("192.0.2.7"), strings.ToLower(user), Credentials{User: user, Password: password})
+	u, err := f.logIn(f.Context(), user, password)
 	if err == nil {
 		f.mu.Lock()
 		f.logins[u.Account]++

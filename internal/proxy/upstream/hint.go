@@ -9,7 +9,6 @@ import (
 
 	"github.com/starling-mail/starling/internal/format/changeform"
 	"github.com/starling-mail/starling/internal/format/nodemsg"
-	"github.com/starling-mail/starling/internal/proxy/upstream/watch"
 	"github.com/starling-mail/starling/mailbox"
 )
 
@@ -40,8 +39,8 @@ func deliveryHint(name string) mailbox.Event {
 
 // isAlone reports whether the node is in no cluster. Events may reach nodes that take no requests.
 func (s *Store) isAlone() bool {
-	_, alone := s.o.Peers.(watch.Alone)
-	return alone
+	_, isAlone := s.o.Peers.(alone)
+	return isAlone
 }
 
 // hintedNames returns the names of the users that a hint may mean, in lower case. A server with one

@@ -6,7 +6,6 @@ import (
 	"fmt"
 	"maps"
 	"math/rand/v2"
-	"net/netip"
 	"slices"
 	"strings"
 	"sync"
@@ -113,7 +112,7 @@ func newTestNode(t *testing.T, addr string, change func(*StoreOptions)) *testNod
 		s.store.Close()
 		s.bus.Close(context.Background())
 	})
-	u, err := s.store.Verify(t.Context(), netip.Addr{}, "ada", Credentials{User: "ada", Password: "secret"})
+	u, err := s.store.LogInAs(t.Context(), "ada", "secret")
 	if err != nil {
 		t.Fatal(err)
 	}

@@ -20,19 +20,20 @@ type RoutedLogin struct {
 	// Login has the credentials. Auth is the client's own, also with Verified. LogIn sets Fence.
 	connpool.Login
 	// Place is the user's server; nil: the server of Options.Dialer. Other servers need
-	// ServerOptions.ManyServers. LogIn ignores Place.Auth, and always takes over Place.Release.
+	// ServerOptions.ManyServers. LogIn always takes over Place.Release.
 	Place *Place
-	// KeepAnswer adds an answer that the client must not get to the error for a refused login, as its
-	// method ServerText. The error then only wraps ErrCredentials, ErrDisabled or ErrExpired.
-	KeepAnswer bool
 }
 
 // ErrMoved means that the user has left a server during the login. The caller must find the user's
 // server again.
 var ErrMoved = loginroute.ErrMoved
 
-// LogIn lets the user's server verify a login, and opens the account until EndLogin. The error is
-// ErrMoved, or one of Verify.
+// LogIn lets the user's server verify a login, and opens the account until EndLogin.
+//
+// The error wraps ErrCredentials, ErrDisabled or ErrExpired if the server refuses the login. Its method
+// ServerText then has an answer that the client must not get. The error has the kind NoPerm if the user may
+// not act for the account's user, and Unavailable, Limit or InUse if the credentials were not checked. It
+// may also be ErrMoved.
 func (s *Store) LogIn(ctx context.Context, l RoutedLogin) (u mailbox.User, err error) {
 	err = s.atServer(ctx, &l, func(ctx context.Context, sv *server, af *affinity) error {
 		u, err = s.logInAt(ctx, sv, af, &l)
@@ -109,7 +110,7 @@ func (s *Store) logInAt(ctx context.Context, sv *server, af *affinity, l *Routed
 		return mailbox.User{}, unavailable(fmt.Errorf("%w: %v", loginroute.ErrLookupCredentials, err))
 	}
 	if err != nil {
-		return mailbox.User{}, l.refusal(err)
+		return mailbox.User{}, loginRefusal(err)
 	}
 	if af != nil {
 		af.keepFor(a)

@@ -8,7 +8,6 @@ import (
 	"testing"
 	"testing/synctest"
 
-	"github.com/starling-mail/starling/internal/proxy/imapclient"
 	"github.com/starling-mail/starling/internal/testsupport/testwait"
 	"github.com/starling-mail/starling/mailbox"
 )
@@ -82,7 +81,7 @@ func TestAddressForDovecot(t *testing.T) {
 			st.hello = hello
 			s := openTestStore(t, options(st.o.Dialer))
 			defer s.Close()
-			_, err := s.Verify(s.Context(), netip.MustParseAddr("192.0.2.7"), "ada", Credentials{User: "ada", Password: "secret"})
+			_, err := s.LogIn(s.Context(), s.LoginOf(netip.MustParseAddr("192.0.2.7"), "ada", "secret"))
 			s.must(err)
 			same(t, hello, st.heard(`ID ("x-originating-ip" "192.0.2.7" "name" "Starling")`), want)
 		})
@@ -111,7 +110,7 @@ func TestAddressForDisguisedDovecot(t *testing.T) {
 			st.hello = "Example Mail ready."
 			s := openTestStore(t, options(st.o.Dialer))
 			defer s.Close()
-			_, err := s.Verify(s.Context(), netip.MustParseAddr("192.0.2.7"), "ada", Credentials{User: "ada", Password: "secret"})
+			_, err := s.LogIn(s.Context(), s.LoginOf(netip.MustParseAddr("192.0.2.7"), "ada", "secret"))
 			s.must(err)
 			commands := strings.Join(st.came(), "\n")
 			same(t, commands, strings.Count(commands, `"x-originating-ip" "192.0.2.7"`), c.addresses)
@@ -136,7 +135,7 @@ func TestLoginWithoutAccess(t *testing.T) {
 		}, nil, func(s *testStore, st *scriptedServer) {
 			try := func() {
 				t.Helper()
-				_, err := s.Verify(s.Context(), netip.Addr{}, "ada", Credentials{User: "ada", Password: "wrong"})
+				_, err := s.LogInAs(s.Context(), "ada", "wrong")
 				s.kind(err, mailbox.Unavailable)
 			}
 			try()
@@ -145,7 +144,7 @@ func TestLoginWithoutAccess(t *testing.T) {
 			try()
 			acc := s.account(s.accountID)
 			same(t, "logins", acc.logins, 1)
-			same(t, "credentials", len(acc.AllCredentials()), 1)
+			same(t, "sessions", len(acc.sessions), 1)
 			st.set(func() { wrong = false })
 			s.must(s.another())
 		})
@@ -162,38 +161,10 @@ func TestOneBackEndDown(t *testing.T) {
 		return ""
 	}, nil, func(s *testStore, _ *scriptedServer) {
 		for range 3 {
-			_, err := s.Verify(s.Context(), netip.Addr{}, "bob", Credentials{User: "bob", Password: "secret"})
+			_, err := s.LogInAs(s.Context(), "bob", "secret")
 			s.kind(err, mailbox.Unavailable)
 			s.login()
 			s.EndLogin(s.accountID)
-		}
-	})
-}
-
-// TestLocateVerifiesAgent: if Locate verifies passwords in place of the server, it must verify the
-// password of somebody who acts for a user, too.
-func TestLocateVerifiesAgent(t *testing.T) {
-	locate := func(_ context.Context, q Question) (Place, error) {
-		switch {
-		case q.User == "stranger":
-			return Place{}, nil // the server would verify this one
-		case q.Password != "" && q.Password != "secret":
-			return Place{}, ErrCredentials
-		}
-		return Place{Auth: new(imapclient.Password(q.User, "toor"))}, nil
-	}
-	oddServer(t, "SASL-IR", nil, func(o *ServerOptions) { o.Identities, o.Locate = true, locate }, func(s *testStore, _ *scriptedServer) {
-		for _, c := range []struct {
-			agent, password string
-			want            error
-		}{
-			{"boss", "wrong", ErrCredentials},
-			{"boss", "", ErrCredentials},
-			{"stranger", "any", ErrCredentials},
-			{"boss", "secret", nil},
-		} {
-			_, err := s.Verify(s.Context(), netip.Addr{}, c.agent, Credentials{Identity: "ada", User: c.agent, Password: c.password})
-			same(t, c.agent+" with "+c.password, err, c.want)
 		}
 	})
 }

@@ -59,7 +59,7 @@ func (s *Store) Create(ctx context.Context, account mailbox.AccountID, name stri
 		return []imapclient.Command{&create, &st}
 	})
 	if err == nil && st.Data.UIDValidity == 0 {
-		err = sess.Run(ctx, connpool.Want{}, func(c *imapclient.Conn) error {
+		err = sess.Run(ctx, connpool.Need{}, func(c *imapclient.Conn) error {
 			return imapclient.IgnoreRefusal(statusByExamine(ctx, c, &st))
 		})
 		err = Fault(op, err, false)

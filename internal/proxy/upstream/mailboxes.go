@@ -126,7 +126,7 @@ func (s *Store) lookupByOpening(ctx context.Context, account mailbox.AccountID, 
 	l.open = open
 	isWatched := l.before != nil && l.before.currentWatcher() != nil
 	open.lists = !sess.qresync && !isWatched && clientSelectOf(ctx) != nil
-	err = sess.Run(ctx, connpool.Want{Mailbox: serverName}, func(c *imapclient.Conn) (err error) {
+	err = sess.Run(ctx, connpool.Need{Mailbox: serverName}, func(c *imapclient.Conn) (err error) {
 		l.status, err = s.statusByOpening(ctx, sess, c, serverName, open)
 		return l.explain(ctx, c, err)
 	})
@@ -301,7 +301,7 @@ func (s *Store) completeCounts(ctx context.Context, id mailbox.ID, b *box, count
 	if !native || id == b.trackedID {
 		return nil
 	}
-	err := b.session.Run(ctx, b.want(true), func(c *imapclient.Conn) error { return n.askCounts(ctx, c, counts) })
+	err := b.session.Run(ctx, b.want(true).need(), func(c *imapclient.Conn) error { return n.askCounts(ctx, c, counts) })
 	return Fault("count messages", err, false)
 }
 

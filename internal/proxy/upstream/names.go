@@ -104,7 +104,7 @@ func (sess *session) shownName(ctx context.Context, name string) (string, error)
 		return name, nil
 	}
 	there := false
-	err := sess.Run(ctx, connpool.Want{}, func(c *imapclient.Conn) (err error) {
+	err := sess.Run(ctx, connpool.Need{}, func(c *imapclient.Conn) (err error) {
 		there, err = listed(ctx, c, sess.serverName(name))
 		return err
 	})

@@ -129,10 +129,10 @@ func (n *nativeSource) readForTracker(
 ) (*imapclient.Select, error) {
 	want := n.box.want(n.box.opensReadOnly(ctx))
 	if clientSelectOf(ctx) != nil {
-		want.UIDValidity = 0 // the mailbox is selected again, so the watcher's connection is no better
+		want.uidValidity = 0 // the mailbox is selected again, so the watcher's connection is no better
 	}
 	s, err := n.read(ctx, func() (s *imapclient.Select, err error) {
-		err = n.box.session.Run(ctx, want, func(c *imapclient.Conn) error {
+		err = n.box.session.Run(ctx, want.need(), func(c *imapclient.Conn) error {
 			s, err = ask(c)
 			return err
 		})

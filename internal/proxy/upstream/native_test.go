@@ -118,7 +118,7 @@ func TestNativeKeywords(t *testing.T) {
 		if err := n.page(t.Context(), uidRange(1, 100), 100, &p); mailbox.KindOf(err) != mailbox.Unavailable {
 			t.Errorf("page of %d rows, %v", len(p.Rows), err)
 		}
-		l, err := s.user.Get(t.Context(), n.box.want(true))
+		l, err := s.adaSession().Get(t.Context(), n.box.want(true).need())
 		if err != nil {
 			t.Fatal(err)
 		}
@@ -146,7 +146,7 @@ func TestContinueOnConnection(t *testing.T) {
 			n, _ := s.numbered()
 			f := &nativeSyncer{n: n}
 			f.startAt(Known{UIDValidity: 7, ModSeq: 50, UIDNext: 10})
-			err := n.box.session.Run(t.Context(), n.box.want(true), func(c *imapclient.Conn) error {
+			err := n.box.session.Run(t.Context(), n.box.want(true).need(), func(c *imapclient.Conn) error {
 				err := c.Do(t.Context(), &imapclient.Select{Mailbox: "INBOX", ReadOnly: true})
 				possible, behind := f.continueOn(c)
 				if possible != want.possible || behind != want.behind {
@@ -181,7 +181,7 @@ func TestOlderState(t *testing.T) {
 		},
 		"watcher": func(ctx context.Context, n *nativeSource) (mailbox.ModSeq, error) {
 			f := n.newSyncer()
-			err := n.box.session.Run(ctx, n.box.want(true), func(c *imapclient.Conn) error {
+			err := n.box.session.Run(ctx, n.box.want(true).need(), func(c *imapclient.Conn) error {
 				_, err := f.begin(ctx, c)
 				return err
 			})

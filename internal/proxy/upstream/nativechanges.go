@@ -74,7 +74,7 @@ func (n *nativeSource) selectSince(ctx context.Context, c *imapclient.Conn, sinc
 // or 0 if that is not known.
 func (n *nativeSource) reportedOn(c *imapclient.Conn) mailbox.ModSeq {
 	want := n.box.want(true)
-	if !want.Suits(c.Selected()) || c.ModSeq() != c.LatestModSeq() {
+	if !want.suits(c.Selected()) || c.ModSeq() != c.LatestModSeq() {
 		return 0
 	}
 	return c.ModSeq()

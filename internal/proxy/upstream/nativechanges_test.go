@@ -48,7 +48,7 @@ func TestChangeDuringFetchOfChanges(t *testing.T) {
 			})
 			n, _ := s.numbered()
 			var got *imapclient.Select
-			err := n.box.session.Run(t.Context(), n.box.want(true), func(backend *imapclient.Conn) error {
+			err := n.box.session.Run(t.Context(), n.box.want(true).need(), func(backend *imapclient.Conn) error {
 				err := backend.Do(t.Context(), &imapclient.Select{Mailbox: "INBOX", ReadOnly: true})
 				if err == nil {
 					got, err = n.fetchChanges(t.Context(), backend, 49)

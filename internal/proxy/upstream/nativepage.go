@@ -19,7 +19,7 @@ const maxSpan = 1 << 16
 
 // page implements changeSource.
 func (n *nativeSource) page(ctx context.Context, uids imap.UIDSet, limit int, p *mailstore.Page) error {
-	err := n.box.session.Run(ctx, n.box.want(true), func(c *imapclient.Conn) error { return n.readPage(ctx, c, uids, limit, p) })
+	err := n.box.session.Run(ctx, n.box.want(true).need(), func(c *imapclient.Conn) error { return n.readPage(ctx, c, uids, limit, p) })
 	return n.box.fault(n.host, "read flags", err)
 }
 
@@ -94,7 +94,7 @@ func (n *nativeSource) isUpToDate(c *imapclient.Conn) bool {
 	w := n.box.currentWatcher()
 	at := c.ModSeq()
 	want := n.box.want(true)
-	if w == nil || at == 0 || !want.Suits(c.Selected()) {
+	if w == nil || at == 0 || !want.suits(c.Selected()) {
 		return false
 	}
 	return at >= max(n.at().modseq, w.syncer.at().modseq)

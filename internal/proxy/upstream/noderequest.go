@@ -8,7 +8,6 @@ import (
 	"sync"
 
 	"github.com/starling-mail/starling/internal/format/nodemsg"
-	"github.com/starling-mail/starling/internal/proxy/connpool"
 	"github.com/starling-mail/starling/mailbox"
 )
 
@@ -31,17 +30,20 @@ func (s *Store) Answer(_ context.Context, from string, request []byte) ([]byte, 
 	return nil, errRequest
 }
 
-// needRoom is the second byte of an nodemsg.Verify request for room at the server's limit. An account's ID
-// and an unused fingerprint follow. The reply is 1 if the other node has closed a connection. Lower
-// values are announcements of older nodes, which need no action.
+// needRoom is the second byte of a nodemsg.Verify request for room at the server's limit. An account's ID
+// and roomPadding bytes follow. The reply is 1 if the other node has closed a connection. Never reuse
+// the lower values, which had other meanings.
 const needRoom = 3
 
-// roomMaker returns the pool.Options.MakeRoom of a backend. It does not wait for slow nodes once one
+// roomPadding has no content, but nodes of 0.15.0 refuse a request without it.
+const roomPadding = 32
+
+// roomMaker returns the connpool.Options.MakeRoom of a backend. It does not wait for slow nodes once one
 // has made room.
 func (s *Store) roomMaker(upstream string) func(context.Context, string) bool {
 	return func(ctx context.Context, account string) bool {
 		id := AccountID(upstream, account)
-		request := slices.Concat([]byte{nodemsg.Verify, needRoom}, id[:], make([]byte, len(connpool.Fingerprint{})))
+		request := slices.Concat([]byte{nodemsg.Verify, needRoom}, id[:], make([]byte, roomPadding))
 		ctx, cancel := context.WithCancel(ctx)
 		defer cancel()
 		answers := nodemsg.AskAll(s.o.Peers.Others(), func(node string) bool {
@@ -63,7 +65,7 @@ func (s *Store) answerRoom(r *nodemsg.Reader) ([]byte, error) {
 	}
 	var id mailbox.AccountID
 	r.Fill(id[:])
-	r.Bytes(len(connpool.Fingerprint{}))
+	r.Bytes(roomPadding)
 	if err := r.End(); err != nil {
 		return nil, err
 	}
@@ -134,4 +136,15 @@ func (t *requestLimits) acquire(ctx context.Context, name string) (leave func(),
 		done()
 		return nil, context.Cause(ctx)
 	}
+}
+
+// alone implements election.Peers for a node without a cluster.
+type alone struct{}
+
+func (alone) Self() string             { return "" }
+func (alone) Others() []string         { return nil }
+func (alone) Changed() <-chan struct{} { return nil }
+
+func (alone) Ask(context.Context, string, []byte) ([]byte, error) {
+	return nil, errors.New("there is no other node")
 }

@@ -5,6 +5,7 @@ import (
 	"time"
 
 	"github.com/starling-mail/starling/internal/format/nodemsg"
+	"github.com/starling-mail/starling/internal/proxy/imapclient"
 )
 
 // TestMalformedRequestsHaveNoEffect: a node reads a whole list before it acts on the first element.
@@ -15,7 +16,7 @@ func TestMalformedRequestsHaveNoEffect(t *testing.T) {
 	for name, request := range requests {
 		t.Run(name, func(t *testing.T) {
 			oddServer(t, "IDLE", nil, nil, func(s *testStore, server *scriptedServer) {
-				s.hold("192.0.2.7", Credentials{Password: "secret"})
+				s.hold("192.0.2.7", imapclient.Password("ada", "secret"))
 				defer s.Watch(s.lookup("INBOX").ID)()
 				pass(time.Second)
 				server.came()

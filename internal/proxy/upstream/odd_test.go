@@ -196,7 +196,7 @@ func TestWritesAreDoneOnce(t *testing.T) {
 				s.login()
 				box, other := s.lookup("INBOX").ID, s.lookup("Other").ID
 				// The connection was used before, and has the mailbox selected.
-				s.must(s.boxes[box][0].session.Run(ctx, connpool.Want{}, func(c *imapclient.Conn) error { return c.Do(ctx, &imapclient.Select{Mailbox: "INBOX"}) }))
+				s.must(s.boxes[box][0].session.Run(ctx, connpool.Need{}, func(c *imapclient.Conn) error { return c.Do(ctx, &imapclient.Select{Mailbox: "INBOX"}) }))
 				st.set(func() { die = c.command })
 				err := c.do(s, box, other)
 				switch {
@@ -210,7 +210,7 @@ func TestWritesAreDoneOnce(t *testing.T) {
 				}
 				// If the connection dies before the command, the command must be sent on a new
 				// connection.
-				s.must(s.boxes[box][0].session.Run(ctx, connpool.Want{}, func(c *imapclient.Conn) error { return c.Do(ctx, &imapclient.Select{Mailbox: "INBOX"}) }))
+				s.must(s.boxes[box][0].session.Run(ctx, connpool.Need{}, func(c *imapclient.Conn) error { return c.Do(ctx, &imapclient.Select{Mailbox: "INBOX"}) }))
 				st.set(func() { die, sent = "NOOP", 0 })
 				if name == "flags unless changed" {
 					s.boxes[box][0].Line = 0

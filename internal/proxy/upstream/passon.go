@@ -107,7 +107,7 @@ func (s *Store) Pass(
 		return mailstore.PassedReply{}, err
 	}
 	for {
-		l, err := p.session.GetFor(ctx, p.need())
+		l, err := p.session.Get(ctx, p.need())
 		if err != nil {
 			return mailstore.PassedReply{}, Fault(passOp, err, false)
 		}

@@ -71,7 +71,7 @@ func (s *Store) PeekOpen(ctx context.Context, account mailbox.AccountID, f func(
 	if sess == nil {
 		return unavailable(connpool.ErrClosed)
 	}
-	err := sess.Run(ctx, connpool.Want{}, func(c *imapclient.Conn) error {
+	err := sess.Run(ctx, connpool.Need{}, func(c *imapclient.Conn) error {
 		return f(&Peeker{
 			c:   c,
 			acc: sess,

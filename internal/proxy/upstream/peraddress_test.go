@@ -2,7 +2,6 @@ package upstream
 
 import (
 	"fmt"
-	"net/netip"
 	"testing"
 	"testing/synctest"
 	"time"
@@ -28,7 +27,7 @@ func TestFewPerAddress(t *testing.T) {
 		var accounts []mailbox.AccountID
 		for i := range users {
 			name := fmt.Sprint("user", i)
-			u, err := s.Verify(s.Context(), netip.Addr{}, name, Credentials{User: name, Password: "secret"})
+			u, err := s.LogInAs(s.Context(), name, "secret")
 			s.must(err)
 			accounts = append(accounts, u.Account)
 			info, err := s.Lookup(s.Context(), u.Account, "INBOX")

@@ -1,6 +1,7 @@
 package upstream
 
 import (
+	"context"
 	"crypto/tls"
 	"errors"
 	"fmt"
@@ -23,10 +24,7 @@ type Place struct {
 	Security imapclient.Security
 	// AnyCertificate means that the server's certificate is not verified.
 	AnyCertificate bool
-	User           string // the user's name there; empty: as without Locate
-	// Auth has the credentials for all logins there, after Locate has verified the client's
-	// password. If it is nil, the server verifies the client's credentials.
-	Auth *imapclient.Auth
+	User           string // the user's name there; empty: the usual one
 
 	// Leave is closed when the user must leave the server: the clients complete their commands and get
 	// BYE, and then all connections are closed. Lost is closed when the node must not use the
@@ -43,7 +41,22 @@ type Place struct {
 	Release func()
 	// Relocator, if not nil, lets idle clients stay connected when the user leaves for a server with the
 	// same storage.
-	Relocator connpool.Relocator[Place]
+	Relocator Relocator
+}
+
+// A Relocator finds the successor of a user's place in a pool.
+type Relocator interface {
+	// Relocated reports whether the user leaves the place for another server of the pool.
+	Relocated() bool
+	// Next waits for the user's next place, which has a Relocator too. The caller has closed its
+	// connections to this one.
+	Next(context.Context) (Place, error)
+	// Arrived reports the result of the logins at a place that Next has returned. After an error it
+	// may wait until the pool has judged the server.
+	Arrived(context.Context, error)
+	// CountRelocation counts a relocation as unfinished until done is called, once. A pool begins only
+	// as many moves as its servers can follow.
+	CountRelocation() (done func())
 }
 
 func (p *Place) release() {
@@ -52,7 +65,7 @@ func (p *Place) release() {
 	}
 }
 
-// sameServer reports whether both places are one mailbox. The credentials may differ.
+// sameServer reports whether both places are one mailbox.
 func (p *Place) sameServer(o *Place) bool {
 	return p.endpoint() == o.endpoint() && p.User == o.User
 }
@@ -99,7 +112,7 @@ type endpoint struct {
 	anyCertificate bool
 }
 
-// A placed server is one of the servers that Locate has named.
+// A placed server is one of the servers that logins have named.
 type placed struct {
 	*connpool.Server
 	idle       idleRecord
@@ -107,13 +120,13 @@ type placed struct {
 	unused     time.Time // when the last of them left
 }
 
-// placedServers are the servers of a backend with Locate. Each has its own backoff, login rate and
+// placedServers are the servers of a backend with ManyServers. Each has its own backoff, login rate and
 // statistics, so a server that is down concerns only its own users.
 type placedServers struct {
 	o *ServerOptions
 
 	mu         sync.Mutex
-	affinities map[string]*affinity // by Question.User
+	affinities map[string]*affinity // by RoutedLogin.User
 	all        map[endpoint]*placed
 	past       mailstore.UpstreamStats // of forgotten servers
 	closed     bool

@@ -1,9 +1,7 @@
 package upstream
 
 import (
-	"context"
 	"fmt"
-	"hash/fnv"
 	"runtime"
 	"testing"
 
@@ -12,21 +10,18 @@ import (
 	"github.com/starling-mail/starling/internal/proxy/imapclient"
 )
 
-// BenchmarkVisit finds the server of each of 100,000 users, who are spread over 50 servers. It measures
+// BenchmarkAttach keeps each of 100,000 users on one of 50 servers. It measures
 // the time that this adds to a login, and the memory for each user.
-func BenchmarkVisit(b *testing.B) {
+func BenchmarkAttach(b *testing.B) {
 	const users, servers = 100_000, 50
 	o := options(&imapclient.Dialer{Addr: "home:143"})
-	o.Locate = func(_ context.Context, q Question) (Place, error) {
-		h := fnv.New32()
-		h.Write([]byte(q.User))
-		return Place{Address: fmt.Sprintf("imap%d:993", h.Sum32()%servers)}, nil
-	}
+	o.ManyServers = true
 	s := Open(StoreOptions{Servers: []ServerOptions{o}, Log: zerolog.Nop(), Spool: SpoolOptions{Dir: b.TempDir()}})
 	defer s.Close()
 	of := s.serverList()[0].placed
 	visit := func(i int) *affinity {
-		st, err := s.visit(b.Context(), of, Question{User: fmt.Sprintf("user%d@example.org", i)})
+		place := Place{Address: fmt.Sprintf("imap%d:993", i%servers)}
+		st, err := s.attach(b.Context(), of, fmt.Sprintf("user%d@example.org", i), place)
 		if err != nil {
 			b.Fatal(err)
 		}

@@ -6,7 +6,6 @@ import (
 	"fmt"
 	"math/rand/v2"
 	"net"
-	"net/netip"
 	"slices"
 	"strings"
 	"sync"
@@ -35,7 +34,6 @@ func TestMovedUser(t *testing.T) {
 		_, err = f.client("bob", "secret")
 		f.must(err)
 		same(t, "connections", f.connections(), []string{"ada one", "bob two"})
-		same(t, "questions", f.questions(), 2)
 		f.accountID = id
 		box := f.lookup("INBOX").ID
 		defer f.Watch(box)()
@@ -43,8 +41,8 @@ func TestMovedUser(t *testing.T) {
 		begun := time.Now()
 		_, err = f.client("ada", "secret")
 		f.must(err)
-		if took := time.Since(begun); took > 0 || f.questions() != 1 {
-			t.Errorf("a login with a known password took %s, or has not asked the lookup", took)
+		if took := time.Since(begun); took > 0 {
+			t.Errorf("a login with a known password took %s", took)
 		}
 		f.at("ada", "two")
 		pass(time.Minute)
@@ -71,41 +69,6 @@ func TestMovedUser(t *testing.T) {
 		if len(servers) != 1 || servers[0].Name != "two:143" || servers[0].Users != 1 || f.Stats()[0].Opened != 4 {
 			t.Errorf("statistics %+v, sum %+v", servers, f.Stats()[0])
 		}
-	})
-}
-
-// TestMovedWhileRemembered: the lookup still names the old server, which refuses the login. The user
-// gets the new one. A wrong password is sent to the right server only once.
-func TestMovedWhileRemembered(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
-		testwait.LimitBubble(t)
-		f := newFleet(t, "one two", func(o *ServerOptions) {
-			locate := o.Locate
-			o.Locate = func(ctx context.Context, q Question) (Place, error) {
-				p, err := locate(ctx, q)
-				if !q.Fresh {
-					p.Address = "one:143"
-				}
-				return p, err
-			}
-		})
-		defer f.Close()
-		f.servers["one:143"].reply = func(command string) string {
-			if strings.HasPrefix(command, "LOGIN") {
-				return "$ NO [AUTHENTICATIONFAILED] unknown user\n"
-			}
-			return ""
-		}
-		f.at("ada", "two")
-		_, err := f.client("ada", "secret")
-		f.must(err)
-		same(t, "connections", f.connections(), []string{"ada two"})
-		f.at("eve", "one")
-		f.servers["one:143"].came()
-		if _, err = f.client("eve", "guess"); !errors.Is(err, ErrCredentials) {
-			t.Error(err)
-		}
-		same(t, "commands for a wrong password", f.servers["one:143"].came(), []string{`LOGIN "eve" "guess"`})
 	})
 }
 
@@ -143,32 +106,20 @@ func TestServerDown(t *testing.T) {
 	})
 }
 
-// TestLookupFails: if a lookup names no valid server, the login fails for now, and no server is asked. Only the lookup itself can refuse a password.
-func TestLookupFails(t *testing.T) {
+// TestInvalidPlace: if a login names no valid server, it fails for now, and no server is asked.
+func TestInvalidPlace(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		testwait.LimitBubble(t)
 		f := newFleet(t, "one", func(o *ServerOptions) {
 			o.MaxServers = 2
 			o.Dialer.Addr = ""
-			o.Locate = func(ctx context.Context, q Question) (Place, error) {
-				switch q.User {
-				case "hangs":
-					<-ctx.Done()
-					return Place{}, context.Cause(ctx)
-				case "refused":
-					return Place{}, fmt.Errorf("no row: %w", ErrCredentials)
-				case "expired":
-					return Place{}, ErrExpired
-				}
-				if address, ok := strings.CutPrefix(q.User, "at "); ok {
-					return Place{Address: address, Security: imapclient.Plain}, nil
-				}
-				return Place{}, errors.New("connection refused")
-			}
 		})
 		defer f.Close()
+		f.route = func(l *RoutedLogin) {
+			l.Place = &Place{Address: strings.TrimPrefix(l.User, "at "), Security: imapclient.Plain}
+		}
 		for user, want := range map[string]string{
-			"hangs": "no answer in time", "down": "find the user's server: connection refused", "at ": "neither the lookup nor the [[upstream]] names a server",
+			"at ":    "neither the lookup nor the [[upstream]] names a server",
 			"at one": "host:port", "at one:0": "port", "at one:x": "port", "at one:65536": "port", "at :143": "neither a host name", "at 0.0.0.0:143": "no server",
 			"at a b:143": "neither a host name", "at http://one:143": "host:port", "at u@one:143": "neither a host name", "at [::]:143": "no server", "at one\r\n:143": "neither a host name",
 			"at nowhere:143": "no such host",
@@ -177,11 +128,6 @@ func TestLookupFails(t *testing.T) {
 			f.kind(err, mailbox.Unavailable)
 			if !strings.Contains(fmt.Sprint(err), want) || errors.Is(err, ErrCredentials) {
 				t.Errorf("%q: %v, want %s", user, err, want)
-			}
-		}
-		for user, want := range map[string]error{"refused": ErrCredentials, "expired": ErrExpired} {
-			if _, err := f.client(user, "secret"); !errors.Is(err, want) {
-				t.Errorf("%s: %v", user, err)
 			}
 		}
 		same(t, "logins at servers", len(f.servers["one:143"].came()), 0)
@@ -208,7 +154,7 @@ func TestLoop(t *testing.T) {
 			o.LoginBurst, o.LoginInterval = 1000, 0
 			connect := o.Dialer.Connect
 			o.Dialer.Connect = func(ctx context.Context, network, addr string) (net.Conn, error) {
-				if _, err := f.Verify(ctx, netip.Addr{}, "ada", Credentials{User: "ada", Password: "secret"}); err != nil {
+				if _, err := f.logIn(ctx, "ada", "secret"); err != nil {
 					return nil, err
 				}
 				return connect(ctx, network, addr)
@@ -219,44 +165,36 @@ func TestLoop(t *testing.T) {
 		begun := time.Now()
 		_, err := f.client("ada", "secret")
 		f.kind(err, mailbox.Unavailable)
-		if n := f.questions(); time.Since(begun) > time.Second || n > 2*(maxUses+1) || !strings.Contains(err.Error(), "lead back here") {
+		if n := f.routed; time.Since(begun) > time.Second || n > 2*(maxUses+1) || !strings.Contains(err.Error(), "lead back here") {
 			t.Errorf("%d logins in %s: %v", n, time.Since(begun), err)
 		}
 	})
 }
 
-// TestOtherCredentials: the lookup may name another user, and the credentials for the server. It has
-// then verified the password itself.
+// TestOtherCredentials: a lookup may name the credentials for the server. It has then verified the password
+// itself.
 func TestOtherCredentials(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		testwait.LimitBubble(t)
 		f := newFleet(t, "one", nil)
 		defer f.Close()
-		f.at("ada@example.org", "one")
-		p := f.places["ada@example.org"]
-		p.User = "a.smith"
-		f.places["ada@example.org"] = p
-		_, err := f.client("Ada@example.org", "secret")
-		f.must(err)
-		auth := imapclient.PasswordLogin("bob*proxy", "sesame")
-		p.User, p.Auth = "bob", &auth
-		f.places["bob"] = p
+		f.at("bob", "one")
+		f.route = func(l *RoutedLogin) {
+			f.setPlace(l)
+			l.Pool = new(imapclient.PasswordLogin("bob*proxy", "sesame"))
+			l.Verified = true
+		}
 		id, err := f.client("bob", "secret")
 		f.must(err)
 		f.accountID = id
 		f.must(f.another())
 		logins := slices.DeleteFunc(f.servers["one:143"].came(), func(c string) bool { return !strings.HasPrefix(c, "LOGIN") })
-		same(t, "logins", logins, []string{`LOGIN "a.smith" "secret"`, `LOGIN "bob*proxy" "sesame"`, `LOGIN "bob*proxy" "sesame"`})
-		f.questions()
+		same(t, "logins", logins, []string{`LOGIN "bob*proxy" "sesame"`, `LOGIN "bob*proxy" "sesame"`})
 		f.refuses = "sesame"
-		_, err = f.client("bob", "other") // not trusted: the lookup must verify it
+		_, err = f.client("bob", "other") // not trusted: the server is asked
 		f.kind(err, mailbox.Unavailable)
-		if f.questions() == 0 {
-			t.Error("another password was accepted without a question")
-		}
 		// From now on the server must verify passwords, although the user is logged in already.
-		p.Auth, f.refuses = nil, "guess"
-		f.places["bob"] = p
+		f.route, f.refuses = f.setPlace, "guess"
 		if _, err = f.client("bob", "guess"); !errors.Is(err, ErrCredentials) {
 			t.Errorf("a password that nobody has verified: %v", err)
 		}
@@ -288,7 +226,7 @@ func TestLeaveAndLost(t *testing.T) {
 			_, err = f.client("ada", "secret") // the second place is the same server, and is released at once
 			f.must(err)
 			same(t, "released", released, 1)
-			work, err := f.account(id).Get(t.Context(), connpool.Want{})
+			work, err := f.latestSession(id).Get(t.Context(), connpool.Need{})
 			f.must(err)
 			f.at("ada", "two")
 			close(take)
@@ -345,34 +283,28 @@ func TestManyMoves(t *testing.T) {
 		var given, released atomic.Int64
 		var mu sync.Mutex
 		taken := map[string]chan struct{}{} // by user: the channel of the last Place
-		f := newFleet(t, strings.Join(servers, " "), func(o *ServerOptions) {
-			locate := o.Locate
-			o.Trust = 5 * time.Second
-			o.Locate = func(ctx context.Context, q Question) (Place, error) {
-				time.Sleep(rand.N(20 * time.Millisecond))
-				p, err := locate(ctx, q)
-				if err != nil {
-					return p, err
+		f := newFleet(t, strings.Join(servers, " "), func(o *ServerOptions) { o.Trust = 5 * time.Second })
+		f.route = func(l *RoutedLogin) {
+			time.Sleep(rand.N(20 * time.Millisecond))
+			f.setPlace(l)
+			p := l.Place
+			given.Add(1)
+			var once atomic.Bool
+			p.Release = func() {
+				if released.Add(1); once.Swap(true) {
+					t.Error("released twice")
 				}
-				given.Add(1)
-				var once atomic.Bool
-				p.Release = func() {
-					if released.Add(1); once.Swap(true) {
-						t.Error("released twice")
-					}
-				}
-				mu.Lock()
-				defer mu.Unlock()
-				if taken[q.User] == nil {
-					taken[q.User] = make(chan struct{})
-				}
-				p.Leave, p.Lost = taken[q.User], taken[q.User]
-				if rand.N(2) == 0 {
-					p.Lost = nil
-				}
-				return p, nil
 			}
-		})
+			mu.Lock()
+			defer mu.Unlock()
+			if taken[l.User] == nil {
+				taken[l.User] = make(chan struct{})
+			}
+			p.Leave, p.Lost = taken[l.User], taken[l.User]
+			if rand.N(2) == 0 {
+				p.Lost = nil
+			}
+		}
 		defer f.Close()
 		var clients sync.WaitGroup
 		works, fails := 0, 0

@@ -3,7 +3,6 @@ package upstream
 import (
 	"errors"
 	"fmt"
-	"net/netip"
 	"slices"
 	"strings"
 	"testing"
@@ -105,7 +104,7 @@ func TestOddListings(t *testing.T) {
 				s.login()
 				b := s.boxes[s.lookup("INBOX").ID][0]
 				f := b.source.newSyncer().(*mirrorSyncer)
-				s.must(b.session.Run(s.Context(), b.want(true), func(c *imapclient.Conn) error {
+				s.must(b.session.Run(s.Context(), b.want(true).need(), func(c *imapclient.Conn) error {
 					c.Updates = func(u imapclient.Update) { f.update(u) }
 					_, err := f.begin(s.Context(), c)
 					return err
@@ -213,7 +212,7 @@ func TestLoginAnswers(t *testing.T) {
 		"$ NO [ALERT] IMAP is switched off\n":                          "ALERT IMAP is switched off",
 	} {
 		oddServer(t, "AUTH=PLAIN SASL-IR", replying(map[string]string{"AUTHENTICATE": sent}), nil, func(s *testStore, st *scriptedServer) {
-			_, err := s.Verify(s.Context(), netip.Addr{}, "ada", Credentials{User: "ada", Password: "x"})
+			_, err := s.LogInAs(s.Context(), "ada", "x")
 			got := ""
 			if e, ok := errors.AsType[*mailbox.Error](err); ok {
 				got = strings.TrimSpace(e.Code + " " + e.Text)

@@ -56,7 +56,7 @@ func (s *Store) quotaRoots(
 		return nil, nil
 	}
 	var answer imapclient.Quota
-	if err := sess.Run(ctx, connpool.Want{}, func(c *imapclient.Conn) error {
+	if err := sess.Run(ctx, connpool.Need{}, func(c *imapclient.Conn) error {
 		answer = imapclient.Quota{Mailbox: box}
 		err := c.Do(ctx, &answer)
 		if imapclient.Transient(err) {

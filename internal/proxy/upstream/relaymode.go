@@ -97,11 +97,11 @@ func (r *Relays) connect(ctx context.Context, sv *server, af *affinity, l *Route
 		if imapclient.LoginRefused(err) {
 			r.store.Refused(*l) // a watch may have the same password
 		}
-		return nil, l.refusal(err)
+		return nil, loginRefusal(err)
 	}
 	link, err := c.Detach(ctx)
 	if err != nil {
-		return nil, l.refusal(unavailable(err))
+		return nil, loginRefusal(unavailable(err))
 	}
 	session := &relayedSession{link: *link, server: sv, address: sv.o.Dialer.Addr, user: l.User, loginName: l.Name}
 	session.unstableUIDs = courier.IsGreeting(c.Greeting())
@@ -309,3 +309,6 @@ func (s *relayedSession) Release(mailbox.CredentialHolder) {
 		s.pinned.Release()
 	}
 }
+
+// imapserver finds this interface in the Credential of a login.
+var _ imaprelay.Backend = (*relayedSession)(nil)

@@ -118,7 +118,7 @@ func (m *relocation) await(ctx context.Context) error {
 // sortClients returns the clients of an account that may stay, and those whose credentials cannot move.
 // Watches are in neither list: they move along, or end with their credentials.
 func sortClients(a *connpool.Account) (relocatable []ending.Session, others []mailbox.CredentialHolder) {
-	holders, others := connpool.SortHolders(a)
+	holders, others := a.SortHolders()
 	for _, holder := range holders {
 		if client, canStay := holder.(ending.Relocatable); canStay {
 			relocatable = append(relocatable, client.AsSession())
@@ -164,10 +164,9 @@ func (m *relocation) run(ctx context.Context) {
 // setCounted says whether the relocation waits for a server. If too many do, a drain begins no further one. Other
 // waits are no sign of overload, and must not slow it down.
 func (m *relocation) setCounted(counted bool) {
-	counter, canCount := m.at.place.Relocator.(connpool.RelocationCounter)
 	switch {
-	case counted && m.uncount == nil && canCount:
-		m.uncount = counter.CountRelocation()
+	case counted && m.uncount == nil:
+		m.uncount = m.at.place.Relocator.CountRelocation()
 	case !counted && m.uncount != nil:
 		m.uncount()
 		m.uncount = nil
@@ -233,7 +232,7 @@ func (m *relocation) awaitsClients() bool {
 
 // endBusyClients is fillPlan after the loss of the server, when no work can finish.
 func (m *relocation) endBusyClients(why *mailbox.Error) {
-	holders, others := connpool.SortHolders(m.acc.Account)
+	holders, others := m.acc.SortHolders()
 	for _, holder := range holders {
 		client, canStay := holder.(ending.Relocatable)
 		if canStay && !m.stay.Load().Add(client.AsSession()) {

@@ -179,7 +179,7 @@ func (r remote) Size(ctx context.Context, id mailbox.ID) (int64, error) {
 		return 0, err
 	}
 	var st imapclient.Status
-	err = b.session.Run(ctx, connpool.Want{}, func(c *imapclient.Conn) error {
+	err = b.session.Run(ctx, connpool.Need{}, func(c *imapclient.Conn) error {
 		st = imapclient.Status{Mailbox: b.name, Items: imapclient.StatusSize}
 		return c.Do(ctx, append(r.store.beforeStatus(ctx, b.session, c, b.name), &st)...)
 	})

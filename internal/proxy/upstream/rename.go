@@ -87,7 +87,7 @@ func (sess *session) listBelow(root string) *imapclient.List {
 // their IDs, by which the sessions on other nodes know them.
 func (s *Store) learnTree(ctx context.Context, sess *session, root string) (map[string]*box, error) {
 	var l *listing
-	err := sess.Run(ctx, connpool.Want{}, func(c *imapclient.Conn) error {
+	err := sess.Run(ctx, connpool.Need{}, func(c *imapclient.Conn) error {
 		l = s.newStatusListing(sess)
 		list := sess.listBelow(root)
 		commands := []imapclient.Command{list}
@@ -139,7 +139,7 @@ func (s *Store) finishRename(ctx context.Context, sess *session, rename *imapcli
 	}
 	var stayed []imapclient.Entry // the server decides whether it renames the mailboxes below, as with INBOX
 	if len(unknown) > 0 {
-		_ = sess.Run(ctx, connpool.Want{}, func(c *imapclient.Conn) error {
+		_ = sess.Run(ctx, connpool.Need{}, func(c *imapclient.Conn) error {
 			list := sess.listBelow(rename.From)
 			if err := c.Do(ctx, list); err != nil {
 				return err

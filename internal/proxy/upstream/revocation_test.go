@@ -6,6 +6,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/starling-mail/starling/internal/proxy/imapclient"
 	"github.com/starling-mail/starling/mailbox"
 )
 
@@ -15,10 +16,11 @@ type testHolder struct{ why chan *mailbox.Error }
 func (h testHolder) Revoked(why *mailbox.Error) { h.why <- why }
 
 // hold logs ada in at an address, and holds the credential.
-func (s *testStore) hold(address string, c Credentials) (mailbox.Credential, testHolder) {
+func (s *testStore) hold(address string, auth imapclient.Auth) (mailbox.Credential, testHolder) {
 	s.Helper()
-	c.User = "ada"
-	u, err := s.Verify(s.Context(), netip.MustParseAddr(address), "ada", c)
+	l := s.adaLogin("")
+	l.Auth, l.Remote = auth, netip.MustParseAddr(address)
+	u, err := s.LogIn(s.Context(), l)
 	s.must(err)
 	h := testHolder{make(chan *mailbox.Error, 1)}
 	u.Credential.Hold(h)
@@ -38,8 +40,8 @@ func TestTrustByAddress(t *testing.T) {
 		}
 		return ""
 	}, func(o *ServerOptions) { o.Forward = true }, func(s *testStore, _ *scriptedServer) {
-		_, h := s.hold("192.0.2.7", Credentials{Password: "secret"})
-		_, err := s.Verify(s.Context(), netip.MustParseAddr("192.0.2.8"), "ada", Credentials{User: "ada", Password: "secret"})
+		_, h := s.hold("192.0.2.7", imapclient.Password("ada", "secret"))
+		_, err := s.LogIn(s.Context(), s.LoginOf(netip.MustParseAddr("192.0.2.8"), "ada", "secret"))
 		same(t, "from another address", err, ErrCredentials)
 		pass(time.Second)
 		same(t, "revoked", len(h.why), 0)
@@ -55,9 +57,10 @@ func TestTokenBehindMaster(t *testing.T) {
 			return "$ NO [AUTHENTICATIONFAILED] no\n"
 		}
 		return ""
-	}, func(o *ServerOptions) { o.Master = &Master{User: "root", Password: "toor", Separator: "*"} }, func(s *testStore, st *scriptedServer) {
+	}, nil, func(s *testStore, st *scriptedServer) {
+		s.master = &Master{User: "root", Password: "toor", Separator: "*"}
 		st.checkable = true
-		credential, h := s.hold("192.0.2.7", Credentials{Token: "token", Mechanism: "XOAUTH2"})
+		credential, h := s.hold("192.0.2.7", imapclient.XOAuth2("ada", "token"))
 		st.set(func() { expired = true })
 		pass(time.Hour)
 		credential.Check(s.Context())
@@ -81,8 +84,8 @@ func TestCredentialsShareNothing(t *testing.T) {
 			}
 			return s.box(ctx, info.ID, "test")
 		}
-		laptop, _ := s.hold("192.0.2.7", Credentials{Password: "secret"})
-		phone, ended := s.hold("192.0.2.7", Credentials{Password: "other"})
+		laptop, _ := s.hold("192.0.2.7", imapclient.Password("ada", "secret"))
+		phone, ended := s.hold("192.0.2.7", imapclient.Password("ada", "other"))
 		first, err := find(laptop)
 		s.must(err)
 		second, err := find(phone)

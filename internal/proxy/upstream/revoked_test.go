@@ -1,7 +1,6 @@
 package upstream
 
 import (
-	"net/netip"
 	"strings"
 	"testing"
 	"time"
@@ -13,7 +12,7 @@ import (
 
 // another asks for an additional connection.
 func (s *testStore) another() error {
-	return s.latestSession(s.accountID).Run(s.Context(), connpool.Want{Fresh: true}, func(*imapclient.Conn) error { return nil })
+	return s.latestSession(s.accountID).Run(s.Context(), connpool.Need{Fresh: true}, func(*imapclient.Conn) error { return nil })
 }
 
 // TestTooManyConnections checks that Gmail's refusal of further connections does not count as a
@@ -29,7 +28,7 @@ func TestTooManyConnections(t *testing.T) {
 		s.login()
 		st.set(func() { full = true })
 		s.must(s.another()) // on the connection that it has
-		_, err := s.Verify(s.Context(), netip.Addr{}, "ada", Credentials{User: "ada", Password: "secret"})
+		_, err := s.LogInAs(s.Context(), "ada", "secret")
 		s.kind(err, mailbox.Limit)
 		st.set(func() { full = false })
 		s.must(s.another())
@@ -62,7 +61,8 @@ func TestWaitingWithAnOldPassword(t *testing.T) {
 					return "* 0 EXISTS\n* OK [UIDVALIDITY 7] valid\n* OK [UIDNEXT 10] next\n$ OK done\n"
 				}
 				return ""
-			}, func(o *ServerOptions) { o.Master = c.master }, func(s *testStore, st *scriptedServer) {
+			}, nil, func(s *testStore, st *scriptedServer) {
+				s.master = c.master
 				var told []mailbox.Event
 				s.o.Here = func(events []mailbox.Event) { told = append(told, events...) }
 				s.login()

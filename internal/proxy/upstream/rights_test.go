@@ -89,23 +89,20 @@ func TestReadOnlyPassword(t *testing.T) {
 
 // TestWritesInReadOnlyMailbox: the server answers after its own READ-ONLY, unless a master user could write.
 func TestWritesInReadOnlyMailbox(t *testing.T) {
-	withMaster := func(o *upstream.ServerOptions) {
-		restrictReader(o)
-		o.Master = &upstream.Master{User: "root", Password: "toor", Separator: "*"}
-	}
 	for name, test := range map[string]struct {
-		options   func(*upstream.ServerOptions)
+		route     func(*upstream.RoutedLogin, string) error
 		open      string
 		hidden    string
 		forwarded bool
 	}{
-		"SELECT":          {restrictReader, "SELECT", "", true},
-		"without QRESYNC": {restrictReader, "SELECT", "QRESYNC", true},
-		"EXAMINE":         {restrictReader, "EXAMINE", "", false},
+		"SELECT":          {nil, "SELECT", "", true},
+		"without QRESYNC": {nil, "SELECT", "QRESYNC", true},
+		"EXAMINE":         {nil, "EXAMINE", "", false},
 		"master":          {withMaster, "SELECT", "", false},
 	} {
 		t.Run(name, func(t *testing.T) {
-			onSite(t, 1, test.options, func(s *site) {
+			onSite(t, 1, restrictReader, func(s *site) {
+				s.route = test.route
 				s.hidden = test.hidden
 				s.accept("reader")
 				direct := s.direct()

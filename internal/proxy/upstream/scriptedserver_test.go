@@ -51,7 +51,7 @@ func newScriptedServer(t *testing.T, change func(*scriptedServer)) *scriptedServ
 		change(s)
 	}
 	s.server = &server{Server: connpool.New(s.o), o: ServerOptions{Options: s.o}}
-	a, err := s.server.Login(t.Context(), "ada", connpool.Login{Auth: imapclient.PasswordLogin("ada", "secret")})
+	a, err := s.server.Login(t.Context(), "ada", adaLogin)
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -238,3 +238,6 @@ func (s *scriptedServer) cut() {
 		nc.HangUp()
 	}
 }
+
+// adaLogin is for tests that use a pool without a Store.
+var adaLogin = connpool.Login{Auth: imapclient.PasswordLogin("ada", "secret")}

@@ -33,7 +33,7 @@ func (s *searcher) Search(ctx context.Context, box mailbox.ID, uids imap.UIDSet,
 		asked = uidset.Cover(uids)
 	}
 	var found imap.UIDSet
-	err = p.session.Run(ctx, p.want, func(c *imapclient.Conn) (err error) {
+	err = p.session.Run(ctx, p.want.need(), func(c *imapclient.Conn) (err error) {
 		v := p.selection(c, uids[len(uids)-1].Stop)
 		if v.sel == nil && !imapwire.EveryKey(key, isNoFlag) {
 			if err := p.catchUp(ctx, c); err != nil {

@@ -15,7 +15,7 @@ import (
 type readTarget struct {
 	session    connpool.Session
 	owner      uint64        // see box.contentKey
-	want       connpool.Want // read-only if possible, so that \Recent does not change
+	want       wantedMailbox // read-only if possible, so that \Recent does not change
 	hasModSeqs bool          // the server numbers the changes
 	// noteUse is called before commands use the mailbox on a connection.
 	noteUse func(c *imapclient.Conn)
@@ -43,7 +43,7 @@ func (s *Store) readTarget(ctx context.Context, id mailbox.ID) (readTarget, erro
 
 // lease returns a connection for reading the mailbox.
 func (p readTarget) lease(ctx context.Context) (*connpool.Lease, error) {
-	l, err := p.session.Get(ctx, p.want)
+	l, err := p.session.Get(ctx, p.want.need())
 	if err != nil && mailbox.KindOf(err) == mailbox.Other {
 		err = unavailable(err)
 	}
@@ -67,8 +67,8 @@ func (p readTarget) selection(c *imapclient.Conn, upTo imap.UID) *selection {
 	// The server may not have reported all messages on c that it has reported to a watcher (RFC
 	// 9051 §5.2). So select the mailbox again. A NOOP in the same write would not be enough:
 	// Dovecot looks for new messages only after the following command.
-	if !p.want.Suits(c.Selected()) || upTo >= c.UIDNext() {
-		v.sel = &imapclient.Select{Mailbox: p.want.Mailbox, ReadOnly: p.want.ReadOnly && !isWritable(c, p.want.Mailbox)}
+	if !p.want.suits(c.Selected()) || upTo >= c.UIDNext() {
+		v.sel = &imapclient.Select{Mailbox: p.want.name, ReadOnly: p.want.readOnly && !isWritable(c, p.want.name)}
 		v.pending = []imapclient.Command{v.sel}
 	}
 	return v
@@ -92,14 +92,14 @@ func (v *selection) takePending() []imapclient.Command {
 // has answered a command.
 func (v *selection) check() error {
 	if v.sel != nil && v.sel.Err != nil {
-		err := boxFault("select mailbox", v.want.Mailbox, v.sel.Err)
+		err := boxFault("select mailbox", v.want.name, v.sel.Err)
 		if mailbox.KindOf(err) != mailbox.NonExistent {
 			return err
 		}
 		v.gone(mailbox.EventDeleted)
 		return &mailbox.Error{Kind: mailbox.Expunged, Op: "select mailbox", Err: v.sel.Err}
 	}
-	if v.c.Selected().UIDValidity != v.want.UIDValidity {
+	if v.c.Selected().UIDValidity != v.want.uidValidity {
 		v.gone(mailbox.EventUIDValidityChanged)
 		return &mailbox.Error{Kind: mailbox.Expunged, Op: "select mailbox", Err: ErrUIDValidity}
 	}

@@ -11,7 +11,6 @@ import (
 	"github.com/starling-mail/starling/internal/mailstore"
 	"github.com/starling-mail/starling/internal/proxy/connpool"
 	"github.com/starling-mail/starling/internal/proxy/imapclient"
-	"github.com/starling-mail/starling/internal/proxy/upstream/pool"
 	"github.com/starling-mail/starling/internal/telemetry/loglimit"
 )
 
@@ -20,33 +19,18 @@ type ServerOptions struct {
 	// Name identifies the server. The IDs of accounts and mailboxes are derived from Name, so it
 	// must be the same on all nodes, and must not change when the address changes.
 	Name string
-	pool.Options
-	// Locate finds the server of a user who logs in. If it is nil, all users are on the server of
-	// Options.Dialer. The IDs of mailboxes do not depend on the server, so users keep their
-	// mailboxes if they move with their mail. The errors ErrCredentials, ErrDisabled and ErrExpired
-	// refuse the login. After any other error the user cannot log in for now.
-	Locate func(context.Context, Question) (Place, error)
-	// ManyServers lets the callers of LogIn name the users' servers. Locate implies it.
+	connpool.Options
+	// ManyServers lets the callers of LogIn name the users' servers. Otherwise all users are on the server
+	// of Options.Dialer. The IDs of mailboxes do not depend on the server, so users keep their
+	// mailboxes if they move with their mail.
 	ManyServers bool
-	// MaxServers limits the servers that Locate can name at the same time. 0: 1000.
+	// MaxServers limits the servers that logins can name at the same time. 0: 1000.
 	MaxServers int
 	// Revision identifies the other options, see Store.SetServers.
 	Revision string
 	// Serves reports whether the user with this normalised name belongs to the server. It must
 	// return quickly.
 	Serves func(name string) bool
-	// StripDomain removes "@" and the domain from user names sent to the server.
-	StripDomain bool
-	// Mechanisms are the token mechanisms that the server accepts: OAUTHBEARER, XOAUTH2 or both.
-	// They must be configured, since clients need the list before the first connection to the
-	// server.
-	Mechanisms []string
-	// Identities lets users act for others, named by the authorization identity (RFC 4616 §2), if
-	// the server accepts that. Do not set it for a server that ignores the identity: any user's own
-	// password would open any account, and get the notifications of that account's user.
-	Identities bool
-	// Master, if not nil, is the master user for further connections.
-	Master *Master
 	// Compress compresses connections if the server supports it (RFC 4978). It needs
 	// Options.Dialer.Deflate.
 	Compress bool
@@ -84,8 +68,8 @@ type server struct {
 	*connpool.Server
 	placed  *placedServers // nil for a single server; otherwise Server is not used
 	o       ServerOptions
-	renewed atomic.Pointer[pool.Options] // see renew
-	lines   loglimit.Lines               // log lines about its mailboxes
+	renewed atomic.Pointer[connpool.Options] // see renew
+	lines   loglimit.Lines                   // log lines about its mailboxes
 	idle    idleRecord
 	resyncs atomic.Uint64 // for mailstore.UpstreamStats
 
@@ -109,7 +93,7 @@ func newServer(o ServerOptions) *server {
 		return sv.prepare(ctx, c)
 	}
 	sv.Server = connpool.New(o.Options)
-	if o.Locate != nil || o.ManyServers {
+	if o.ManyServers {
 		o.MaxServers = cmp.Or(o.MaxServers, defaults.UpstreamsMaxServers)
 		sv.placed = &placedServers{o: &o, all: map[endpoint]*placed{}, affinities: map[string]*affinity{}}
 	}
@@ -194,7 +178,7 @@ func (sess *session) count(stats *mailstore.UpstreamStats) {
 	}
 }
 
-// ServerStats returns the statistics of the servers that Locate has named, without those of mailboxes.
+// ServerStats returns the statistics of the servers that logins have named, without those of mailboxes.
 func (s *Store) ServerStats() (list []mailstore.UpstreamServer) {
 	for _, sv := range s.serverList() {
 		if sv.placed != nil {

@@ -31,6 +31,7 @@ type testStore struct {
 	*Store
 	accountID mailbox.AccountID
 	direct    *imapclient.Conn // a connection to the server without the Store
+	master    *Master          // for the further connections of adaLogin; may be nil
 
 	mu     sync.Mutex
 	events []mailbox.Event
@@ -55,10 +56,19 @@ func openTestStore(t *testing.T, o ServerOptions) *testStore {
 	return s
 }
 
+// adaLogin returns a login of ada.
+func (s *testStore) adaLogin(password string) RoutedLogin {
+	l := s.LoginOf(netip.Addr{}, "ada", password)
+	if s.master != nil {
+		l.Pool = new(s.master.Auth("ada"))
+	}
+	return l
+}
+
 // login logs ada in.
 func (s *testStore) login() {
 	s.Helper()
-	u, err := s.Verify(s.Context(), netip.Addr{}, "ada", Credentials{User: "ada", Password: "secret"})
+	u, err := s.LogIn(s.Context(), s.adaLogin("secret"))
 	if err != nil {
 		s.Fatal(err)
 	}
@@ -203,7 +213,7 @@ func servers(t *testing.T, f func(s *testStore, prefix string)) {
 func TestMailboxesOfServers(t *testing.T) {
 	servers(t, func(s *testStore, prefix string) {
 		ctx := s.Context()
-		_, err := s.Verify(ctx, netip.Addr{}, "ada", Credentials{User: "ada", Password: "wrong"})
+		_, err := s.LogInAs(ctx, "ada", "wrong")
 		if !errors.Is(err, ErrCredentials) {
 			s.Errorf("wrong password: %v", err)
 		}
@@ -346,7 +356,7 @@ func TestMessagesOfServers(t *testing.T) {
 		s.flag(inbox.ID, uidRange(8, 8), imap.StoreFlagsAdd, imap.FlagFlagged)
 		b, err := s.Store.box(s.Context(), inbox.ID, "")
 		s.must(err)
-		s.must(b.session.Run(ctx, b.want(true), func(c *imapclient.Conn) error { return c.Do(ctx, &imapclient.Select{Mailbox: "INBOX", ReadOnly: true}) }))
+		s.must(b.session.Run(ctx, b.want(true).need(), func(c *imapclient.Conn) error { return c.Do(ctx, &imapclient.Select{Mailbox: "INBOX", ReadOnly: true}) }))
 		s.add(inbox.ID, "a: b\r\n\r\n")
 
 		other, err := s.Create(ctx, s.accountID, prefix+"Other", nil)

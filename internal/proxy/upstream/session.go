@@ -179,7 +179,7 @@ func (s *Store) dropSession(sess *session) {
 
 // learnServer learns the server's capabilities, hierarchy delimiter and namespaces.
 func (sess *session) learnServer(ctx context.Context) error {
-	return sess.Run(ctx, connpool.Want{}, func(c *imapclient.Conn) error { return sess.learnFrom(ctx, c) })
+	return sess.Run(ctx, connpool.Need{}, func(c *imapclient.Conn) error { return sess.learnFrom(ctx, c) })
 }
 
 // learnFrom is learnServer on a given connection.

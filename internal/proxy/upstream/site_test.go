@@ -51,11 +51,13 @@ type site struct {
 	limit     int                     // of the nodes' connections; 0: none
 	// intercept may answer a command in place of the server, with "$" for the tag.
 	intercept func(command string) string
+	// route may complete or refuse a login with a password, as package proxy does.
+	route     func(l *upstream.RoutedLogin, password string) error
 	clients   []*rawClient
 	published []mailbox.Event // by any node
 }
 
-// A siteNode is one node of a site. It implements watch.Peers.
+// A siteNode is one node of a site. It implements election.Peers.
 type siteNode struct {
 	site  *site
 	name  string
@@ -91,6 +93,38 @@ func (s *site) addNodes(count int, change func(*upstream.ServerOptions)) {
 	}
 	time.Sleep(2 * time.Second) // until the nodes know each other
 }
+
+// withMaster is a site.route that lets further connections log in as the master user.
+func withMaster(l *upstream.RoutedLogin, _ string) error {
+	master := upstream.Master{User: "root", Password: "toor", Separator: "*"}
+	l.Pool = new(master.Auth(l.Account))
+	return nil
+}
+
+// byLookup is a site.route with a lookup that verifies the passwords in place of the server.
+func (s *site) byLookup(l *upstream.RoutedLogin, password string) error {
+	lookup := passwordLookup{s, password}
+	if !lookup.isValid() {
+		return auth.ErrCredentials
+	}
+	l.Pool = new(imapclient.Password("ada", "toor"))
+	l.Verified = true
+	l.Verifier = lookup
+	return nil
+}
+
+// A passwordLookup implements connpool.Verifier.
+type passwordLookup struct {
+	site     *site
+	password string
+}
+
+func (l passwordLookup) isValid() (valid bool) {
+	l.site.set(func() { valid = slices.Contains(l.site.passwords, l.password) })
+	return valid
+}
+
+func (l passwordLookup) Accepts(context.Context) (bool, error) { return l.isValid(), nil }
 
 // elapse lets fake time pass.
 func elapse(d time.Duration) { time.Sleep(d) }
@@ -251,7 +285,14 @@ func (n *siteNode) start(change func(*upstream.ServerOptions)) {
 	store := upstream.Open(upstream.StoreOptions{Publish: n.publish, Here: n.bus.Receive, Listen: n.listen, Peers: n, NoWebhooks: !n.site.webhooks, SizesOnDemand: true, RequireCredential: true, Log: zerolog.Nop(), Servers: []upstream.ServerOptions{o}})
 	n.site.set(func() { n.store = store })
 	verify := func(ctx context.Context, remote netip.Addr, c auth.Credentials) (mailbox.User, error) {
-		u, err := store.Verify(ctx, remote, c.User, upstream.Credentials{User: c.User, Password: c.Password})
+		l := store.LoginOf(remote, c.User, c.Password)
+		if route := n.site.route; route != nil {
+			if err := route(&l, c.Password); err != nil {
+				store.Refused(l)
+				return mailbox.User{}, err
+			}
+		}
+		u, err := store.LogIn(ctx, l)
 		if errors.Is(err, upstream.ErrCredentials) {
 			err = auth.ErrCredentials
 		}

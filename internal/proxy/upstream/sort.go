@@ -20,7 +20,7 @@ func (f *fetcher) Sort(ctx context.Context, box mailbox.ID, uids imap.UIDSet, cr
 	if err != nil || slices.ContainsFunc(criteria, f.cannotSortBy) {
 		return nil
 	}
-	key := cacheKey{boxKey: boxKey{box, p.want.UIDValidity, p.owner}, criteria: fmt.Sprint(criteria)}
+	key := cacheKey{boxKey: boxKey{box, p.want.uidValidity, p.owner}, criteria: fmt.Sprint(criteria)}
 	order = only(uids, f.cache.entry(key).order)
 	if order != nil {
 		return order
@@ -31,7 +31,7 @@ func (f *fetcher) Sort(ctx context.Context, box mailbox.ID, uids imap.UIDSet, cr
 	if !fitsCommand(uids, maxSet) {
 		asked = uidset.Cover(uids)
 	}
-	err = p.session.Run(ctx, p.want, func(c *imapclient.Conn) error {
+	err = p.session.Run(ctx, p.want.need(), func(c *imapclient.Conn) error {
 		v, sort := p.selection(c, last), &imapclient.Sort{Criteria: criteria, UIDs: asked}
 		err := c.Do(ctx, append(v.takePending(), sort)...)
 		// Dovecot misplaces new messages in the answer for which it indexes their texts. The order

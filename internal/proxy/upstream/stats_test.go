@@ -1,7 +1,6 @@
 package upstream
 
 import (
-	"net/netip"
 	"sync"
 	"testing"
 	"testing/synctest"
@@ -28,7 +27,7 @@ func TestStats(t *testing.T) {
 		s := Open(StoreOptions{Log: zerolog.Nop(), Servers: []ServerOptions{a, b}})
 		defer s.Close()
 		show := func(password string) error {
-			_, err := s.Verify(t.Context(), netip.Addr{}, "ada", Credentials{User: "ada", Password: password})
+			_, err := s.LogInAs(t.Context(), "ada", password)
 			return err
 		}
 		expect := func(when string, want mailstore.UpstreamStats) {

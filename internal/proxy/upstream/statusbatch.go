@@ -115,7 +115,7 @@ func hasName(names []string, name string) bool {
 // connection was stale. It returns an error only if there was no connection: each command has its own.
 func (s *Store) askStatuses(ctx context.Context, sess *session, names []string, ask func(*imapclient.Conn, []imapclient.Command) error) error {
 	var askErr error
-	err := sess.Run(ctx, connpool.Want{}, func(c *imapclient.Conn) error {
+	err := sess.Run(ctx, connpool.Need{}, func(c *imapclient.Conn) error {
 		askErr = ask(c, s.beforeStatus(ctx, sess, c, names...))
 		return askErr
 	})

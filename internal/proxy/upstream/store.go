@@ -16,7 +16,6 @@ import (
 	"github.com/starling-mail/starling/internal/mailstore"
 	"github.com/starling-mail/starling/internal/proxy/connpool"
 	"github.com/starling-mail/starling/internal/proxy/election"
-	"github.com/starling-mail/starling/internal/proxy/upstream/watch"
 	"github.com/starling-mail/starling/mailbox"
 )
 
@@ -49,7 +48,7 @@ type StoreOptions struct {
 	Grace func() time.Duration
 
 	// Peers are the other nodes. Nil: there are none.
-	Peers watch.Peers
+	Peers election.Peers
 	// Takeover is the time after which another node replaces a publisher that does not answer. It
 	// also limits the wait for other answers of nodes. 0: one second.
 	Takeover time.Duration
@@ -73,7 +72,7 @@ type StoreOptions struct {
 	Log   zerolog.Logger
 }
 
-// A Store gives access to mail on other servers. It knows only open accounts: Verify opens an
+// A Store gives access to mail on other servers. It knows only open accounts: LogIn opens an
 // account, and EndLogin closes it after the last logout. For an account that is not open, methods
 // return an error of kind NonExistent. Any number of goroutines may use a Store.
 //
@@ -110,7 +109,7 @@ type Store struct {
 
 // Open returns a Store. It does not connect yet. The caller must Close it.
 func Open(o StoreOptions) *Store {
-	o.Peers = cmp.Or[watch.Peers](o.Peers, watch.Alone{})
+	o.Peers = cmp.Or[election.Peers](o.Peers, alone{})
 	o.Takeover = cmp.Or(max(o.Takeover, 0), defaults.ProxyTakeover)
 	o.CacheSize = cmp.Or(o.CacheSize, defaults.ProxyCacheSize)
 	s := &Store{

@@ -22,7 +22,7 @@ func (f *fetcher) Thread(ctx context.Context, box mailbox.ID, uids imap.UIDSet, 
 		return nil
 	}
 	var responses boundedBuffer
-	err = p.session.Run(ctx, p.want, func(c *imapclient.Conn) error {
+	err = p.session.Run(ctx, p.want.need(), func(c *imapclient.Conn) error {
 		const perMessage, slack = len("(4294967295) ()"), 64 << 10
 		v := p.selection(c, uids[len(uids)-1].Stop)
 		if err := c.Do(ctx, v.takePending()...); err != nil {

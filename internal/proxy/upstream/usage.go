@@ -2,8 +2,6 @@ package upstream
 
 import (
 	"slices"
-
-	"github.com/starling-mail/starling/internal/proxy/connpool"
 )
 
 // A Usage says where a user is logged in through this node.
@@ -73,12 +71,12 @@ func (s *Store) RateLimited() map[string]int {
 
 func (sv *server) rateLimited() (n int) {
 	if sv.placed == nil {
-		return connpool.RateLimited(sv.Server)
+		return sv.RateLimited()
 	}
 	sv.placed.mu.Lock()
 	defer sv.placed.mu.Unlock()
 	for _, p := range sv.placed.all {
-		n += connpool.RateLimited(p.Server)
+		n += p.RateLimited()
 	}
 	return n
 }

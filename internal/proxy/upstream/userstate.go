@@ -3,12 +3,12 @@ package upstream
 import (
 	"time"
 
-	"github.com/starling-mail/starling/internal/proxy/upstream/pool"
+	"github.com/starling-mail/starling/internal/proxy/connpool"
 )
 
 // An AccountState describes an account on this node, for administrators.
 type AccountState struct {
-	Connections pool.Usage
+	Connections connpool.Usage
 	Watches     []ExplainedWatch
 }
 

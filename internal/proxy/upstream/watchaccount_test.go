@@ -1,7 +1,6 @@
 package upstream_test
 
 import (
-	"net/netip"
 	"slices"
 	"strings"
 	"sync"
@@ -9,7 +8,6 @@ import (
 	"time"
 
 	"github.com/starling-mail/starling/internal/mailstore"
-	"github.com/starling-mail/starling/internal/proxy/upstream"
 	"github.com/starling-mail/starling/mailbox"
 )
 
@@ -24,7 +22,7 @@ type subscription struct {
 // logIn opens ada's account at a node, without a client.
 func (s *site) logIn(node int) mailbox.User {
 	s.Helper()
-	user, err := s.nodes[node].store.Verify(s.Context(), netip.Addr{}, "ada", upstream.Credentials{User: "ada", Password: "secret"})
+	user, err := s.nodes[node].store.LogInAs(s.Context(), "ada", "secret")
 	if err != nil {
 		s.Fatal(err)
 	}

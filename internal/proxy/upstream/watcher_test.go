@@ -145,7 +145,7 @@ func (s *scriptedServer) watch(f syncer) (*mailboxWatcher, *recordingHost) {
 func (s *scriptedServer) adaSession() *session {
 	if s.session == nil {
 		s.session = &session{
-			Session:   connpool.Session{Credential: s.user.CredentialFor(s.t.Context(), nil)},
+			Session:   connpool.Session{Credential: s.user.CredentialOf(adaLogin)},
 			account:   &userAccount{Account: s.user},
 			server:    s.server,
 			delimiter: "/",
@@ -231,7 +231,7 @@ func TestWatcherIdles(t *testing.T) {
 		if _, _, err := w.requestResync(t.Context(), nil); mailbox.KindOf(err) != mailbox.Unavailable {
 			t.Errorf("resync after stop: %v", err)
 		}
-		l, err := s.user.Get(t.Context(), connpool.Want{})
+		l, err := s.adaSession().Get(t.Context(), connpool.Need{})
 		if err != nil || !l.Used {
 			t.Errorf("the connection was not given back: %v", err)
 		}

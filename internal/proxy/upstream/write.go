@@ -34,7 +34,7 @@ type writeRequest struct {
 // uses another one, unless r.run has begun and is not repeatable. Then the error has the kind Unknown.
 func (sess *session) write(ctx context.Context, r writeRequest) error {
 	for {
-		l, err := sess.GetFor(ctx, r.need)
+		l, err := sess.Get(ctx, r.need)
 		if err != nil {
 			return Fault(r.op, err, false)
 		}

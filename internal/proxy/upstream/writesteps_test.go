@@ -3,7 +3,6 @@ package upstream
 import (
 	"context"
 	"fmt"
-	"net/netip"
 	"slices"
 	"strings"
 	"testing"
@@ -193,7 +192,7 @@ func TestEndsOfTransfer(t *testing.T) {
 		_, err := s.Copy(s.Context(), mailbox.ID{1}, ofAda, uidRange(1, 1))
 		s.kind(err, mailbox.NonExistent)
 
-		bob, err := s.Verify(s.Context(), netip.Addr{}, "bob", Credentials{User: "bob", Password: "secret"})
+		bob, err := s.LogInAs(s.Context(), "bob", "secret")
 		s.must(err)
 		ofBob, err := s.Lookup(s.Context(), bob.Account, "INBOX")
 		s.must(err)

@@ -26,8 +26,6 @@ type BackendLimits struct {
 	BackoffMin, BackoffMax   time.Duration
 	// Backoff returns the pause after a failure, between these two.
 	Backoff func(earlierFailures int) time.Duration
-	// FailFast means that during an outage no login shortens the back-off, or waits for a probe.
-	FailFast bool
 }
 
 // A Backend makes the decisions that concern all users of a backend: when a login may begin, whether the
@@ -169,13 +167,13 @@ func (b *Backend) judge(now time.Time, l *Login) (Verdict, time.Time) {
 func (b *Backend) afterOutage(now time.Time, l *Login) (allowedAt time.Time, worthWaiting bool) {
 	p := b.probe
 	switch {
-	case b.failures == 0, p != nil && p.greeted && !b.limits.FailFast: // a login can take seconds
+	case b.failures == 0, p != nil && p.greeted: // a login can take seconds
 		return now, false
-	case p != nil && now.Before(p.since.Add(probeWait)) && !b.limits.FailFast:
+	case p != nil && now.Before(p.since.Add(probeWait)):
 		return p.since.Add(probeWait), true
 	case p != nil:
 		return now.Add(probeWait), false
-	case l.Priority == ForNobody, l.Priority == ForClient, b.limits.FailFast:
+	case l.Priority == ForNobody, l.Priority == ForClient:
 		return b.retryAt, false
 	}
 	// The back-off may last long after the backend is back.

@@ -149,15 +149,12 @@ func TestLoginsDuringOutage(t *testing.T) {
 	r, _, second = probing()
 	r.pass(probeWait)
 	wantVerdict(t, "beside a probe that hangs", second, BackendDown)
-
-	r = down(func(l *BackendLimits) { l.FailFast = true })
-	wantVerdict(t, "a new client with FailFast", r.login(ForNewClient), BackendDown)
 }
 
 // TestBackendProperties checks the rate of logins, and that each one gets a verdict: a client's in time.
 func TestBackendProperties(t *testing.T) {
 	rapid.Check(t, func(t *rapid.T) {
-		r := newBackendRun(func(l *BackendLimits) { l.FailFast = rapid.Bool().Draw(t, "FailFast") })
+		r := newBackendRun(func(*BackendLimits) {})
 		var open []*Login
 		t.Repeat(map[string]func(*rapid.T){
 			"logins": func(t *rapid.T) {

@@ -8,7 +8,6 @@ import (
 	"testing"
 
 	"github.com/starling-mail/starling/internal/auth"
-	"github.com/starling-mail/starling/internal/proxy/upstream"
 	"github.com/starling-mail/starling/mailbox"
 )
 
@@ -55,12 +54,12 @@ func (r *loginRecorder) take() string {
 	return logins
 }
 
-// refusalOf returns the meaning of an error of either Verify.
+// refusalOf returns the meaning of an error of Verify.
 func refusalOf(err error) string {
 	switch {
 	case err == nil:
 		return ""
-	case errors.Is(err, auth.ErrCredentials), errors.Is(err, upstream.ErrCredentials):
+	case errors.Is(err, auth.ErrCredentials):
 		return "credentials"
 	case mailbox.KindOf(err) == mailbox.NoPerm:
 		return "no permission"
@@ -68,16 +67,14 @@ func refusalOf(err error) string {
 	return err.Error()
 }
 
-// TestSameLoginAsStore: with the same settings, Proxy.Verify and upstream.Store.Verify send the same
-// logins to the server, and open the same account.
-func TestSameLoginAsStore(t *testing.T) {
+// TestLoginAtServer checks the names and credentials that the server gets for the login of a client.
+func TestLoginAtServer(t *testing.T) {
 	const ada = "ada@example.org"
 	for what, c := range map[string]struct {
 		keys        string
 		name        string
 		credentials auth.Credentials
 		logins      string // that the server gets
-		storeLogins string // if Store.Verify differs on purpose
 		refusal     string
 	}{
 		"password": {
@@ -89,6 +86,32 @@ func TestSameLoginAsStore(t *testing.T) {
 			name:        ada,
 			credentials: auth.Credentials{User: "Ada@Example.org", Password: "secret"},
 			logins:      "PLAIN |Ada@example.org|secret",
+		},
+		"letter case without a domain": {
+			name:        ada,
+			credentials: auth.Credentials{User: "ADA", Password: "secret"},
+			logins:      "PLAIN |ADA@example.org|secret",
+		},
+		"full-width letters": {
+			name:        ada,
+			credentials: auth.Credentials{User: "ＡＤＡ@Example.ORG", Password: "secret"},
+			logins:      "PLAIN |ada@example.org|secret",
+		},
+		"own identity": {
+			name:        ada,
+			credentials: auth.Credentials{User: ada, Password: "secret", Identity: ada},
+			logins:      "PLAIN |ada@example.org|secret",
+		},
+		"own identity in another spelling": {
+			name:        ada,
+			credentials: auth.Credentials{User: "ADA@example.org", Password: "secret", Identity: ada},
+			logins:      "PLAIN |ADA@example.org|secret",
+		},
+		"identity without a name": {
+			keys:        "identities = true\nstrip_domain = true\n" + withMaster,
+			name:        ada,
+			credentials: auth.Credentials{User: ada, Password: "secret", Identity: "@example.org"},
+			refusal:     "credentials",
 		},
 		"wrong password": {
 			name:        ada,
@@ -124,13 +147,11 @@ func TestSameLoginAsStore(t *testing.T) {
 			credentials: auth.Credentials{User: "ada@example.org*admin", Password: "secret"},
 			logins:      "PLAIN |ada@example.org*admin|secret",
 		},
-		// ServerOptions has no separator for the names of clients, so the store cuts at the first @.
 		"strip_domain and a master separator": {
 			keys:        "strip_domain = true",
 			name:        "ada@example.org*admin",
 			credentials: auth.Credentials{User: "ada@example.org*admin", Password: "secret"},
 			logins:      "PLAIN |ada*admin|secret",
-			storeLogins: "PLAIN |ada|secret",
 		},
 		"OAUTHBEARER": {
 			name:        ada,
@@ -157,48 +178,10 @@ func TestSameLoginAsStore(t *testing.T) {
 		t.Run(what, func(t *testing.T) {
 			server := newLoginRecorder(t)
 			p := start(t, "tls = 'none'\naddress = '"+server.address+"'\n"+c.keys, nil)
-			check := func(who string, err error, want string) {
-				t.Helper()
-				if got := server.take(); got != want || refusalOf(err) != c.refusal {
-					t.Errorf("%s: the server got %q, want %q; error %v, want %q", who, got, want, err, c.refusal)
-				}
-			}
-
-			proxyUser, err := p.Verify(t.Context(), client, c.name, c.credentials)
-			check("proxy", err, c.logins)
-
-			store := p.routingStore()
-			storeUser, err := store.Verify(t.Context(), client, c.name, upstream.Credentials{
-				Identity:  c.credentials.Identity,
-				User:      c.credentials.User,
-				Password:  c.credentials.Password,
-				Token:     c.credentials.Token,
-				Mechanism: c.credentials.Mechanism,
-			})
-			if c.storeLogins != "" {
-				check("store", err, c.storeLogins)
-				return
-			}
-			check("store", err, c.logins)
-			if proxyUser.Name != storeUser.Name || proxyUser.Account != storeUser.Account {
-				t.Errorf("the proxy opens %+v, the store %+v", proxyUser, storeUser)
+			_, err := p.Verify(t.Context(), client, c.name, c.credentials)
+			if got := server.take(); got != c.logins || refusalOf(err) != c.refusal {
+				t.Errorf("the server got %q, want %q; error %v, want %q", got, c.logins, err, c.refusal)
 			}
 		})
 	}
-}
-
-// routingStore returns another store, which has the backend's settings for names and master users.
-func (p *testProxy) routingStore() *upstream.Store {
-	c := p.o.Config()
-	o, err := p.StoreOptions(c)
-	must(p.t, err)
-	u, server := &c.Upstreams[0], &o.Servers[0]
-	server.StripDomain = u.StripDomain
-	server.Identities = u.Identities
-	if u.MasterUser != "" {
-		server.Master = &upstream.Master{User: u.MasterUser, Password: u.MasterPassword}
-	}
-	store := upstream.Open(o)
-	p.t.Cleanup(func() { store.Close() })
-	return store
 }
