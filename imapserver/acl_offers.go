@@ -9,25 +9,46 @@ import (
 	"github.com/starling-mail/starling/mailbox"
 )
 
-// answerOffer accepts or declines all mailboxes that another user shares with this one. A user
-// accepts them by subscribing to any name below the owner's, and declines them by unsubscribing
-// from the owner's name or deleting it. The result tells whether the name has this meaning.
-func (ac access) answerOffer(name string, accept bool) (bool, error) {
-	t := ac.shared()
-	if t == nil || !strings.HasPrefix(name, sharing.Others) && !strings.HasPrefix(name, sharing.Shared) {
-		return false, nil
+// A user sees the mailboxes that another one shares only after accepting them. Clients have no command for
+// that, so SUBSCRIBE accepts all mailboxes of an owner, and UNSUBSCRIBE or DELETE declines them.
+
+// acceptOffer accepts the mailboxes of an owner, if name is the owner's folder or lies below it.
+func (ac access) acceptOffer(name string) error {
+	offer, found := ac.findOffer(name, func(folder string) bool {
+		return strings.HasPrefix(name+mailbox.Delimiter, folder)
+	})
+	if !found || offer.Shown {
+		return nil
 	}
-	for _, o := range t.Offers(ac.sharer()) {
-		prefix := sharing.Prefix(ac.sharer(), o.Owner)
-		switch below, ok := strings.CutPrefix(name+mailbox.Delimiter, prefix); {
-		case !ok, !accept && (below != "" || prefix == sharing.Shared):
-			continue
-		case accept && o.Shown, !accept && o.Declined:
-			return true, nil
+	return ac.storeRights(sharing.Answer(ac.sharer(), offer.Owner, true))
+}
+
+// declineOffer declines the mailboxes of an owner, if name is the owner's folder, and reports whether it is.
+// The shared mailboxes of the user's domain cannot be declined.
+func (ac access) declineOffer(name string) (isFolder bool, err error) {
+	offer, found := ac.findOffer(name, func(folder string) bool {
+		return folder == name+mailbox.Delimiter && folder != sharing.Shared
+	})
+	if !found || offer.Declined {
+		return found, nil
+	}
+	return true, ac.storeRights(sharing.Answer(ac.sharer(), offer.Owner, false))
+}
+
+// findOffer returns the first offer whose owner's folder matches, unless name is one of the user's own. A
+// folder ends with the delimiter.
+func (ac access) findOffer(name string, matches func(folder string) bool) (sharing.Offer, bool) {
+	table := ac.shared()
+	isForeign := strings.HasPrefix(name, sharing.Others) || strings.HasPrefix(name, sharing.Shared)
+	if table == nil || !isForeign {
+		return sharing.Offer{}, false
+	}
+	for _, offer := range table.Offers(ac.sharer()) {
+		if matches(sharing.Prefix(ac.sharer(), offer.Owner)) {
+			return offer, true
 		}
-		return true, ac.storeRights(sharing.Answer(ac.sharer(), o.Owner, accept))
 	}
-	return false, nil
+	return sharing.Offer{}, false
 }
 
 // claimRights gives the user the rights that others gave to the login name before the account

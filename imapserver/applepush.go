@@ -28,7 +28,7 @@ const applePushService = "XAPPLEPUSHSERVICE" // the capability and the command
 func (c *conn) applePush() error {
 	switch {
 	case c.pushSeal != 0:
-	case c.account.passesCommands:
+	case c.account.onBackend():
 		return c.passOn(applePushService) // the server may have a certificate of its own
 	default:
 		return bad("unknown command")

@@ -6,15 +6,14 @@ import (
 
 	"github.com/starling-mail/starling/internal/format/imapwire"
 	"github.com/starling-mail/starling/internal/mailstore"
-	"github.com/starling-mail/starling/internal/proxy/contract"
 )
 
 // An appendBatch is a batch of APPEND, each with one message of at most smallMessage bytes.
 type appendBatch struct {
 	conn         *conn
 	destinations batchDestinations
-	requests     []contract.AppendRequest
-	results      []contract.Result[mailstore.Appended]
+	requests     []mailstore.AppendRequest
+	results      []mailstore.Result[mailstore.Appended]
 }
 
 func (b *appendBatch) add(d *imapwire.Decoder) bool {
@@ -36,21 +35,21 @@ func (b *appendBatch) add(d *imapwire.Decoder) bool {
 		return false
 	}
 	b.destinations.names = append(b.destinations.names, args.Mailbox)
-	b.requests = append(b.requests, contract.AppendRequest{Messages: []mailstore.Incoming{m}})
+	b.requests = append(b.requests, mailstore.AppendRequest{Messages: []mailstore.Incoming{m}})
 	return true
 }
 
-func (b *appendBatch) send(ctx context.Context, to contract.Batcher) int {
+func (b *appendBatch) send(ctx context.Context, to mailstore.Batcher) int {
 	c := b.conn
 	if err := b.destinations.find(c); err != nil {
-		b.results = contract.Failure[mailstore.Appended](err)
+		b.results = mailstore.Failure[mailstore.Appended](err)
 		return 1
 	}
 	requests := b.requests[:len(b.destinations.boxes)]
 	for i, box := range b.destinations.boxes {
 		requests[i].To = box.ID
 	}
-	b.results = to.AppendAll(c.withSelected(ctx), requests)
+	b.results = to.AppendAll(ctx, c.selectedID(), requests)
 	for i, result := range slices.Backward(b.results) {
 		if ctx.Err() == nil && result.Err == nil && c.session != nil && c.session.box == requests[i].To {
 			c.reachAdded(result.Value.Change, result.Value.New()) // and so the earlier messages

@@ -6,7 +6,6 @@ import (
 	"github.com/starling-mail/starling/internal/format/imapwire"
 	"github.com/starling-mail/starling/internal/format/uidset"
 	"github.com/starling-mail/starling/internal/mailstore"
-	"github.com/starling-mail/starling/internal/proxy/contract"
 )
 
 // A copyBatch is a batch of UID COPY, or of UID MOVE.
@@ -17,8 +16,8 @@ type copyBatch struct {
 	messages     batchMessages
 	counts       []int // of each command's messages
 	destinations batchDestinations
-	requests     []contract.CopyRequest
-	results      []contract.Result[mailstore.Copied]
+	requests     []mailstore.CopyRequest
+	results      []mailstore.Result[mailstore.Copied]
 }
 
 func (b *copyBatch) add(d *imapwire.Decoder) bool {
@@ -33,11 +32,11 @@ func (b *copyBatch) add(d *imapwire.Decoder) bool {
 	}
 	b.counts = append(b.counts, int(which.Count))
 	b.destinations.names = append(b.destinations.names, args.Mailbox)
-	b.requests = append(b.requests, contract.CopyRequest{UIDs: c.spans(which.named, which.UIDs)})
+	b.requests = append(b.requests, mailstore.CopyRequest{UIDs: c.spans(which.named, which.UIDs)})
 	return true
 }
 
-func (b *copyBatch) send(ctx context.Context, to contract.Batcher) int {
+func (b *copyBatch) send(ctx context.Context, to mailstore.Batcher) int {
 	c := b.conn
 	err := b.destinations.find(c)
 	requests := b.requests[:len(b.destinations.boxes)]
@@ -46,7 +45,7 @@ func (b *copyBatch) send(ctx context.Context, to contract.Batcher) int {
 	}
 	switch {
 	case err != nil:
-		b.results = contract.Failure[mailstore.Copied](err)
+		b.results = mailstore.Failure[mailstore.Copied](err)
 	case b.mode == moving:
 		b.results = to.MoveAll(ctx, c.session.box, requests)
 	default:

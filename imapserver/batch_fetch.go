@@ -8,7 +8,6 @@ import (
 	"github.com/starling-mail/starling/internal/format/imapwire"
 	"github.com/starling-mail/starling/internal/format/uidset"
 	"github.com/starling-mail/starling/internal/mailstore"
-	"github.com/starling-mail/starling/internal/proxy/contract"
 	"github.com/starling-mail/starling/internal/tracker"
 )
 
@@ -21,7 +20,7 @@ type fetchBatch struct {
 	conn     *conn
 	messages batchMessages
 	fetchers []*fetcher
-	requests []contract.FetchRequest
+	requests []mailstore.FetchRequest
 
 	rows    []tracker.FlagRow // of all messages
 	rowsErr error
@@ -45,11 +44,11 @@ func (b *fetchBatch) add(d *imapwire.Decoder) bool {
 		return false
 	}
 	b.fetchers = append(b.fetchers, f)
-	b.requests = append(b.requests, contract.FetchRequest{UIDs: which.UIDs, Gaps: c.session.gapsAmong(which.UIDs), Items: f.items})
+	b.requests = append(b.requests, mailstore.FetchRequest{UIDs: which.UIDs, Gaps: c.session.gapsAmong(which.UIDs), Items: f.items})
 	return true
 }
 
-func (b *fetchBatch) send(ctx context.Context, to contract.Batcher) int {
+func (b *fetchBatch) send(ctx context.Context, to mailstore.Batcher) int {
 	c := b.conn
 	reader := b.fetchers[max(slices.IndexFunc(b.fetchers, (*fetcher).needsFlags), 0)]
 	b.rowsErr = reader.readRows(b.messages.uids)

@@ -5,7 +5,6 @@ import (
 
 	"github.com/starling-mail/starling/internal/format/imapwire"
 	"github.com/starling-mail/starling/internal/mailstore"
-	"github.com/starling-mail/starling/internal/proxy/contract"
 	"github.com/starling-mail/starling/mailbox"
 )
 
@@ -19,8 +18,8 @@ type statusBatch struct {
 	passed []mailstore.Passed
 
 	// send sets infos to the results for args, or answers to those for passed, in the same order.
-	infos   []contract.Result[mailstore.Info]
-	answers []contract.Result[contract.PassedAnswer]
+	infos   []mailstore.Result[mailstore.Info]
+	answers []mailstore.Result[mailstore.PassedAnswer]
 }
 
 func (b *statusBatch) add(d *imapwire.Decoder) bool {
@@ -45,14 +44,14 @@ func (b *statusBatch) add(d *imapwire.Decoder) bool {
 	return true
 }
 
-func (b *statusBatch) send(ctx context.Context, to contract.Batcher) int {
+func (b *statusBatch) send(ctx context.Context, to mailstore.Batcher) int {
 	if len(b.passed) > 0 {
 		b.answers = to.PassAll(ctx, b.passed)
 		return len(b.answers)
 	}
-	requests := make([]contract.LookupRequest, len(b.args))
+	requests := make([]mailstore.LookupRequest, len(b.args))
 	for i, args := range b.args {
-		requests[i] = contract.LookupRequest{Name: mailbox.CanonicalName(args.Mailbox), WithSize: args.Items.Size}
+		requests[i] = mailstore.LookupRequest{Name: mailbox.CanonicalName(args.Mailbox), WithSize: args.Items.Size}
 	}
 	b.infos = to.LookupAll(ctx, requests)
 	return len(b.infos)

@@ -4,7 +4,7 @@ import (
 	"context"
 
 	"github.com/starling-mail/starling/internal/format/imapwire"
-	"github.com/starling-mail/starling/internal/proxy/contract"
+	"github.com/starling-mail/starling/internal/mailstore"
 )
 
 // A storeBatch is a batch of UID STORE.
@@ -32,7 +32,9 @@ func (b *storeBatch) add(d *imapwire.Decoder) bool {
 	return ok
 }
 
-func (b *storeBatch) send(ctx context.Context, to contract.Batcher) int { return b.group.send(ctx, to) }
+func (b *storeBatch) send(ctx context.Context, to mailstore.Batcher) int {
+	return b.group.send(ctx, to)
+}
 
 func (b *storeBatch) respond(i int) error {
 	if err := b.group.respond(i); err != nil {

@@ -16,7 +16,7 @@ func TestAccountWithoutUTF8(t *testing.T) {
 	for _, lacks := range []bool{false, true} {
 		synctest.Test(t, func(t *testing.T) {
 			testwait.LimitBubble(t)
-			store := &fakeUpstream{backend: mailstore.Traits{NoUTF8: lacks}}
+			store := &fakeUpstream{traits: mailstore.Traits{NoUTF8: lacks}}
 			conn := serveUpstream(t, store, imapserver.DefaultSettings()).Connect()
 			for _, command := range []string{"LOGIN alice secret", "CAPABILITY", "ENABLE UTF8=ACCEPT"} {
 				conn.Send(". " + command + "\r\n")

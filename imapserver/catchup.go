@@ -58,15 +58,15 @@ func (c *conn) catchUpIfBehind(command string) error {
 	if !c.byUID {
 		return nil // sequence numbers keep the meaning that they had for the client
 	}
-	if command == "UID FETCH" && c.account.findsNewMessages {
+	if command == "UID FETCH" && c.account.onBackend() {
 		return nil // see announceFetched
 	}
 	return c.tellExists() // commands see only messages that the client was told of
 }
 
-// announceNew tells the client of new messages, so that its command includes them.
+// announceNew tells the client of new messages, so that its command includes them, as a backend's would.
 func (c *conn) announceNew() error {
-	if !c.account.findsNewMessages || len(c.session.view.Untold()) == 0 {
+	if !c.account.onBackend() || len(c.session.view.Untold()) == 0 {
 		return nil
 	}
 	return c.tellExists()
@@ -105,7 +105,7 @@ func highestNamed(set imap.UIDSet) (highest imap.UID) {
 
 // announceUpTo is announceNamed for the result of highestNamed.
 func (c *conn) announceUpTo(highest imap.UID) error {
-	if !c.account.findsNewMessages {
+	if !c.account.onBackend() {
 		return nil
 	}
 	if _, last := c.session.view.Told(); highest <= last {

@@ -51,9 +51,9 @@ func TestCatenateFromUpstream(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) {
 				testwait.LimitBubble(t)
 				source := &scriptedSource{messages: c.messages, failure: c.failure}
-				store := &fakeUpstream{backend: mailstore.Traits{Relay: source}}
+				store := &fakeUpstream{backend: &fakeBackend{source: source}}
 				received := &noter{store: store}
-				store.backend.Receiver = received
+				store.backend.receiver = received
 				conn := openUpstream(t, store)
 				conn.Send(". APPEND INBOX CATENATE (TEXT {3+}\r\nA:  URL ;UID=2/;SECTION=1 TEXT {2+}\r\n\r\n)\r\n. NOOP\r\n")
 				synctest.Wait()

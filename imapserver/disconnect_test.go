@@ -115,7 +115,10 @@ type searching struct {
 	began chan struct{}
 }
 
-func (s searching) Traits(mailbox.AccountID) mailstore.Traits { return mailstore.Traits{Searcher: s} }
+func (s searching) Traits(account mailbox.AccountID, _ mailbox.Credential) mailstore.Traits {
+	backend := &fakeBackend{searcher: s}
+	return mailstore.Traits{Backend: backend.bind(s.Store, account)}
+}
 
 func (s searching) Search(ctx context.Context, _ mailbox.ID, _ imap.UIDSet, _ imapwire.SearchKey) (imap.UIDSet, error) {
 	close(s.began)

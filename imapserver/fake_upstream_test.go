@@ -2,12 +2,14 @@ package imapserver_test
 
 import (
 	"context"
+	"fmt"
 	"io"
 	"regexp"
 	"strings"
 	"sync"
 	"testing"
 	"testing/synctest"
+	"time"
 
 	"github.com/emersion/go-imap/v2"
 
@@ -21,11 +23,13 @@ import (
 	"github.com/starling-mail/starling/mailbox"
 )
 
-// A fakeUpstream is a store that behaves as if its accounts were on other servers.
+// A fakeUpstream is a store whose behavior a test can change. With a backend, its accounts are on that server.
 type fakeUpstream struct {
 	server *imapserver.Server
 	mailstore.Store
-	backend mailstore.Traits
+	traits  mailstore.Traits
+	backend *fakeBackend
+	isLate  bool        // flag updates are delayed until Expunge
 	hook    memory.Hook // for serveUpstream
 	mail    []string
 	none    string                   // name of the only mailbox without mod-sequences
@@ -33,7 +37,7 @@ type fakeUpstream struct {
 	others  imap.UIDSet              // messages whose flags others change at the same time
 	half    bool                     // Move moves one message, then fails
 	vague   bool                     // Changes are Truncated or missing
-	late    []func() error           // with backend.Late: flag updates delayed until Expunge
+	late    []func() error           // the delayed flag updates
 	asked   []string                 // UIDs given to Expunge
 	world   *memory.World            // set by serveUpstream
 	bus     *eventbus.Bus
@@ -48,7 +52,18 @@ type fakeUpstream struct {
 	ended []mailbox.AccountID // accounts whose logins have ended
 }
 
-func (f *fakeUpstream) Traits(mailbox.AccountID) mailstore.Traits { return f.backend }
+func (f *fakeUpstream) Traits(account mailbox.AccountID, _ mailbox.Credential) mailstore.Traits {
+	traits := f.traits
+	if f.backend != nil {
+		traits.Backend = f.backend.bind(f, account)
+	}
+	return traits
+}
+
+// bodyOf returns a source that answers each FETCH with one section of a message.
+func bodyOf(uid imap.UID) *scriptedSource {
+	return &scriptedSource{messages: []scriptedMessage{{uid, []mailstore.RelayedItem{text("", nil)}}}}
+}
 
 func (f *fakeUpstream) EndLogin(account mailbox.AccountID) {
 	f.mu.Lock()
@@ -59,9 +74,6 @@ func (f *fakeUpstream) EndLogin(account mailbox.AccountID) {
 func (f *fakeUpstream) Lookup(ctx context.Context, account mailbox.AccountID, name string) (mailstore.Info, error) {
 	info, err := f.Store.Lookup(ctx, account, name)
 	info.NoModSeqs = name == f.none
-	if f.backend.DeletedUncounted {
-		info.Counts.Deleted, info.Counts.DeletedSize = 0, 0
-	}
 	return info, err
 }
 
@@ -73,7 +85,7 @@ func (f *fakeUpstream) UpdateFlags(ctx context.Context, box mailbox.ID, uids ima
 			return mailstore.Flagged{}, err
 		}
 	}
-	if f.backend.Late {
+	if f.isLate {
 		f.late = append(f.late, func() error { _, err := f.Store.UpdateFlags(ctx, box, uids, u); return err })
 		return mailstore.Flagged{}, nil
 	}
@@ -128,7 +140,7 @@ func (f *fakeUpstream) Rename(ctx context.Context, account mailbox.AccountID, fr
 func TestRenameSelected(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		testwait.LimitBubble(t)
-		conn := openUpstream(t, &fakeUpstream{renames: true})
+		conn := openUpstream(t, &fakeUpstream{backend: new(fakeBackend), renames: true})
 		conn.Send(". CREATE old\r\n. SELECT old\r\n")
 		synctest.Wait()
 		conn.Received()
@@ -145,7 +157,7 @@ func TestRenameSelected(t *testing.T) {
 func TestVagueStore(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		testwait.LimitBubble(t)
-		store := &fakeUpstream{vague: true}
+		store := &fakeUpstream{backend: new(fakeBackend), vague: true}
 		conn := openUpstream(t, store)
 		for _, c := range []struct{ command, want string }{
 			{"STORE 1 +FLAGS.SILENT (\\Flagged)", "* 1 FETCH (FLAGS (\\Flagged \\Recent))\r\n"},
@@ -173,9 +185,10 @@ func TestLateStore(t *testing.T) {
 	} {
 		synctest.Test(t, func(t *testing.T) {
 			testwait.LimitBubble(t)
-			store := &fakeUpstream{backend: mailstore.Traits{Late: true}}
+			store := &fakeUpstream{backend: new(fakeBackend), isLate: true}
 			conn := openUpstream(t, store)
 			conn.Send(script)
+			time.Sleep(time.Second) // a batch waits for further commands
 			synctest.Wait()
 			if got := conn.Received(); !strings.Contains(got, want.said) || strings.Count(got, ". OK") != strings.Count(script, ". ") {
 				t.Errorf("%q: got %q", script, got)
@@ -192,7 +205,7 @@ func TestLateStore(t *testing.T) {
 func TestHalfAMove(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		testwait.LimitBubble(t)
-		conn := openUpstream(t, &fakeUpstream{half: true})
+		conn := openUpstream(t, &fakeUpstream{backend: new(fakeBackend), half: true})
 		conn.Send(". CREATE Other\r\n. MOVE 2:3 Other\r\n")
 		synctest.Wait()
 		got := conn.Received()
@@ -210,7 +223,7 @@ func TestHalfAMove(t *testing.T) {
 func TestChangeOfOthers(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		testwait.LimitBubble(t)
-		store := &fakeUpstream{others: imap.UIDSetNum(3)}
+		store := &fakeUpstream{backend: &fakeBackend{source: bodyOf(1)}, others: imap.UIDSetNum(3)}
 		conn := openUpstream(t, store)
 		conn.Send(". STORE 1 +FLAGS.SILENT (\\Flagged)\r\n")
 		synctest.Wait()
@@ -231,7 +244,7 @@ func TestChangeOfOthers(t *testing.T) {
 func TestMailboxWithoutModSeqs(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		testwait.LimitBubble(t)
-		conn := openUpstream(t, &fakeUpstream{none: "INBOX"})
+		conn := openUpstream(t, &fakeUpstream{backend: &fakeBackend{source: bodyOf(2)}, none: "INBOX"})
 		does := func(command string, want ...string) {
 			t.Helper()
 			conn.Send(". " + command + "\r\n")
@@ -266,20 +279,6 @@ func TestMailboxWithoutModSeqs(t *testing.T) {
 	})
 }
 
-// TestDeletedUncounted shows that for STATUS, the server counts the messages with \Deleted itself
-// if the store does not count them.
-func TestDeletedUncounted(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
-		testwait.LimitBubble(t)
-		conn := openUpstream(t, &fakeUpstream{backend: mailstore.Traits{DeletedUncounted: true}})
-		conn.Send(". STORE 1:2 +FLAGS.SILENT (\\Deleted)\r\n. STATUS INBOX (DELETED DELETED-STORAGE)\r\n")
-		synctest.Wait()
-		if got := conn.Received(); !strings.Contains(got, "(DELETED 2 DELETED-STORAGE 28)") {
-			t.Errorf("got %q", got)
-		}
-	})
-}
-
 // A stamper is a Receiver that adds a header field to each message.
 type stamper struct{ store *fakeUpstream }
 
@@ -287,16 +286,18 @@ func (s stamper) Receive(ctx context.Context, r io.Reader, limit int64) (mailsto
 	return s.store.Receive(ctx, io.MultiReader(strings.NewReader("X-Far: "), r), limit+7)
 }
 
-// TestReceiver shows that the Receiver of the account's store receives appended messages.
+// TestReceiver shows that the account's backend receives appended messages.
 func TestReceiver(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		testwait.LimitBubble(t)
 		store := &fakeUpstream{}
-		store.backend.Receiver = stamper{store}
+		store.backend = &fakeBackend{receiver: stamper{store}}
 		conn := openUpstream(t, store)
-		conn.Send(". APPEND INBOX {5+}\r\nyes\r\n\r\n. FETCH 4 BODY.PEEK[]\r\n")
+		conn.Send(". APPEND INBOX {5+}\r\nyes\r\n\r\n. STATUS INBOX (SIZE)\r\n")
+		time.Sleep(time.Second) // a batch waits for further commands
 		synctest.Wait()
-		if got := conn.Received(); !strings.Contains(got, "* 4 FETCH (BODY[] {12}\r\nX-Far: yes\r\n)\r\n") {
+		const size = 3*len("Subject: x\r\n\r\n") + len("X-Far: yes\r\n")
+		if got := conn.Received(); !strings.Contains(got, fmt.Sprintf("(SIZE %d)", size)) {
 			t.Errorf("got %q", got)
 		}
 	})
@@ -331,7 +332,7 @@ func TestNamespaces(t *testing.T) {
 			`(("" "/")) NIL NIL`:                     nil,
 			`(("INBOX/" "/")) NIL (("Public/" "/"))`: {Personal: []imap.NamespaceDescriptor{{Prefix: "INBOX/", Delim: '/'}}, Shared: []imap.NamespaceDescriptor{{Prefix: "Public/", Delim: '/'}}},
 		} {
-			conn := openUpstream(t, &fakeUpstream{backend: mailstore.Traits{Namespaces: spaces}})
+			conn := openUpstream(t, &fakeUpstream{backend: new(fakeBackend), traits: mailstore.Traits{Namespaces: spaces}})
 			conn.Send(". NAMESPACE\r\n")
 			synctest.Wait()
 			if got := conn.Received(); got != "* NAMESPACE "+want+"\r\n. OK NAMESPACE completed\r\n" {

@@ -181,7 +181,7 @@ func TestRemoteFetchCache(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		testwait.LimitBubble(t)
 		source := &scriptedSource{}
-		conn := openUpstream(t, &fakeUpstream{backend: mailstore.Traits{Relay: source}})
+		conn := openUpstream(t, &fakeUpstream{backend: &fakeBackend{source: source}})
 		for _, step := range []struct {
 			command string
 			answer  []mailstore.RelayedItem // of the backend; nil: the backend is not asked
@@ -221,7 +221,7 @@ func TestCutBodyIsNotCached(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		testwait.LimitBubble(t)
 		source := &scriptedSource{messages: []scriptedMessage{{1, []mailstore.RelayedItem{text("who", nil)}}}, failure: &mailbox.Error{Kind: mailbox.Unavailable}}
-		conn := openUpstream(t, &fakeUpstream{backend: mailstore.Traits{Relay: source}})
+		conn := openUpstream(t, &fakeUpstream{backend: &fakeBackend{source: source}})
 		for _, want := range []string{"who)\r\n. NO", "whole)\r\n. OK"} {
 			conn.Send(". FETCH 1 BODY.PEEK[]\r\n")
 			synctest.Wait()

@@ -13,14 +13,13 @@ import (
 	"github.com/starling-mail/starling/internal/format/imapwire"
 	"github.com/starling-mail/starling/internal/format/uidset"
 	"github.com/starling-mail/starling/internal/mailstore"
-	"github.com/starling-mail/starling/internal/proxy/contract"
 	"github.com/starling-mail/starling/internal/tracker"
 	"github.com/starling-mail/starling/mailbox"
 )
 
 // fetchRemote answers the FETCH with data from a backend. The messages' numbers and flags come from
 // the view. If the backend returns messages that the view does not have, they are ignored.
-func (f *fetcher) fetchRemote(from contract.Messages, uids imap.UIDSet) error {
+func (f *fetcher) fetchRemote(from mailstore.Backend, uids imap.UIDSet) error {
 	if f.marksSeen() {
 		f.late = new(lateSeen)
 	}
@@ -41,11 +40,11 @@ func (f *fetcher) fetchRemote(from contract.Messages, uids imap.UIDSet) error {
 }
 
 // askRemote requests data of messages in the selected mailbox.
-func (s *session) askRemote(ctx context.Context, from contract.Messages, uids imap.UIDSet, items *imapwire.FetchItems) mailstore.Relayed {
-	return from.FetchAcross(ctx, s.box, uids, s.gapsAmong(uids), items)
+func (s *session) askRemote(ctx context.Context, from mailstore.Backend, uids imap.UIDSet, items *imapwire.FetchItems) mailstore.Relayed {
+	return from.Fetch(ctx, s.box, uids, s.gapsAmong(uids), items)
 }
 
-func (f *fetcher) writeRemote(from contract.Messages, uids imap.UIDSet) error {
+func (f *fetcher) writeRemote(from mailstore.Backend, uids imap.UIDSet) error {
 	if err := f.checkStopped(); err != nil {
 		return err
 	}
@@ -75,7 +74,7 @@ func (f *fetcher) writeRemote(from contract.Messages, uids imap.UIDSet) error {
 	}
 	answer := f.session.askRemote(f.ctx(), from, wanted, f.items)
 	if f.late != nil {
-		contract.AskFlags(answer)
+		answer.AskFlags()
 	}
 	return f.writeAnswer(answer, rows, key)
 }

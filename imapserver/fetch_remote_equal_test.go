@@ -20,7 +20,7 @@ import (
 	"github.com/starling-mail/starling/mailbox"
 )
 
-// An imapSource is a mailstore.Relay that fetches messages from an IMAP server.
+// An imapSource is a fetchSource that fetches messages from an IMAP server.
 type imapSource struct {
 	mu   sync.Mutex
 	conn *imapclient.Conn
@@ -61,6 +61,7 @@ func (r *imapSource) Fetch(ctx context.Context, _ mailbox.ID, uids imap.UIDSet, 
 }
 
 type imapAnswer struct {
+	withoutFlags
 	source   *imapSource
 	sections map[string][]*imapwire.FetchSection // by their names in the response, in the order of the request
 	messages *imapclient.Messages
@@ -193,7 +194,7 @@ func TestRemoteFetchEqual(t *testing.T) {
 		t.Fatal(err)
 	}
 	proxy := &host{t: t, log: h.log, store: h.store, user: h.user, options: h.options}
-	proxy.options.Store = &fakeUpstream{Store: h.store, backend: mailstore.Traits{Relay: &imapSource{conn: upstream}}}
+	proxy.options.Store = &fakeUpstream{Store: h.store, backend: &fakeBackend{source: &imapSource{conn: upstream}}}
 	if proxy.server, err = imapserver.New(proxy.options); err != nil {
 		t.Fatal(err)
 	}

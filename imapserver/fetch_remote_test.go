@@ -40,6 +40,7 @@ func (r *scriptedSource) Fetch(_ context.Context, _ mailbox.ID, uids imap.UIDSet
 }
 
 type scripted struct {
+	withoutFlags
 	source *scriptedSource
 	items  *imapwire.FetchItems
 	now    scriptedMessage
@@ -134,7 +135,7 @@ func TestRemoteFetch(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) {
 				testwait.LimitBubble(t)
 				source := &scriptedSource{messages: c.messages, failure: c.failure}
-				conn := openUpstream(t, &fakeUpstream{backend: mailstore.Traits{Relay: source}})
+				conn := openUpstream(t, &fakeUpstream{backend: &fakeBackend{source: source}})
 				conn.Send(". " + c.command + "\r\n")
 				synctest.Wait()
 				got := conn.Received()
@@ -166,7 +167,7 @@ func TestRemoteFetchExpunged(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		testwait.LimitBubble(t)
 		source := &scriptedSource{messages: []scriptedMessage{{1, []mailstore.RelayedItem{size("1")}}, {2, []mailstore.RelayedItem{size("2")}}, {3, []mailstore.RelayedItem{size("3")}}}}
-		store := &fakeUpstream{backend: mailstore.Traits{Relay: source}}
+		store := &fakeUpstream{backend: &fakeBackend{source: source}}
 		conn := openUpstream(t, store)
 		remove(t, store, 2)
 		conn.Send(". FETCH 1:3 RFC822.SIZE\r\n")
@@ -286,7 +287,8 @@ func TestSearcher(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) {
 				testwait.LimitBubble(t)
 				searcher := &scriptedSearcher{finds: finds, err: c.err}
-				store := &fakeUpstream{backend: mailstore.Traits{Searcher: searcher}}
+				// Without mod-sequences, this node has all flags.
+				store := &fakeUpstream{backend: &fakeBackend{searcher: searcher}, traits: mailstore.Traits{Lacks: mailstore.ModSeqs}}
 				conn := openUpstream(t, store)
 				conn.Send(". STORE 1 +FLAGS.SILENT (\\Flagged)\r\n")
 				synctest.Wait()

@@ -13,7 +13,6 @@ import (
 	"github.com/starling-mail/starling/internal/format/imapwire"
 	"github.com/starling-mail/starling/internal/format/uidset"
 	"github.com/starling-mail/starling/internal/mailstore"
-	"github.com/starling-mail/starling/internal/proxy/contract"
 	"github.com/starling-mail/starling/internal/tracker"
 	"github.com/starling-mail/starling/mailbox"
 )
@@ -194,7 +193,7 @@ func (f *fetcher) promiseSeen(answer mailstore.Relayed, r *tracker.FlagRow) bool
 // isSeenAtBackend reports whether the answer's current message has \Seen. The tracker's row may be
 // outdated, so it counts only if the backend has not sent the flags.
 func isSeenAtBackend(answer mailstore.Relayed, r *tracker.FlagRow) bool {
-	if flags, sent := contract.Flags(answer); sent {
+	if flags, sent := answer.Flags(); sent {
 		return flags.System&mailbox.Seen != 0
 	}
 	return r.Flags.System&mailbox.Seen != 0

@@ -94,7 +94,7 @@ func TestSeenAtBackend(t *testing.T) {
 		synctest.Test(t, func(t *testing.T) {
 			testwait.LimitBubble(t)
 			source := &scriptedSource{messages: []scriptedMessage{{1, []mailstore.RelayedItem{text("whole", nil)}}}}
-			store := &fakeUpstream{backend: mailstore.Traits{Relay: source}}
+			store := &fakeUpstream{backend: &fakeBackend{source: source}}
 			conn := openUpstream(t, store)
 			attempts := 0
 			store.beforeFlags = func() error {

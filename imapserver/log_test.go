@@ -12,7 +12,6 @@ import (
 	"github.com/emersion/go-imap/v2"
 
 	"github.com/starling-mail/starling/imapserver"
-	"github.com/starling-mail/starling/internal/mailstore"
 	"github.com/starling-mail/starling/internal/testsupport/testwait"
 	"github.com/starling-mail/starling/mailbox"
 )
@@ -44,7 +43,7 @@ func TestLogOfFailedCommands(t *testing.T) {
 		testwait.LimitBubble(t)
 		full := &mailbox.Error{Kind: mailbox.Unavailable, Op: "fetch", Err: errors.New("the disk is full")}
 		source := &scriptedSource{failure: full}
-		store := &fakeUpstream{backend: mailstore.Traits{Relay: source}}
+		store := &fakeUpstream{backend: &fakeBackend{source: source}}
 		conn := openUpstream(t, store)
 		store.log.take() // the login
 		fetch := func(failure error, code imap.ResponseCode) {

@@ -7,7 +7,6 @@ import (
 
 	"github.com/starling-mail/starling/internal/format/imapwire"
 	"github.com/starling-mail/starling/internal/mailstore"
-	"github.com/starling-mail/starling/internal/proxy/contract"
 )
 
 // The Changes of a backend on the bus are incomplete, and may be those of another credential. So a
@@ -18,17 +17,16 @@ const maxReported = 4
 
 // pollUpstream lets f list the mailboxes from time to time, if they are on a backend.
 func (rp reporter) pollUpstream(f *follower) {
-	if !rp.account.passesCommands {
+	if !rp.account.onBackend() {
 		return
 	}
-	f.pollInterval = max(rp.account.passer.PollInterval(rp.user.Account), time.Second)
+	f.pollInterval = max(rp.account.backend.PollInterval(), time.Second)
 	f.poll = time.AfterFunc(f.pollInterval, f.lost)
 }
 
 // watchUpstream lets the store report the mailboxes that f follows, if they are on a backend.
 func (rp reporter) watchUpstream(f *follower) error {
-	watcher := contract.WatcherOf(rp.account.passer)
-	if watcher == nil || f.wanted&(imapwire.MessageNew|imapwire.MailboxName) == 0 {
+	if !rp.account.onBackend() || f.wanted&(imapwire.MessageNew|imapwire.MailboxName) == 0 {
 		return nil
 	}
 	f.mu.Lock()
@@ -39,7 +37,7 @@ func (rp reporter) watchUpstream(f *follower) error {
 		interest.Names = append(interest.Names, g.Mailboxes...)
 		interest.All = interest.All || g.Filter != imapwire.NotifyMailboxes
 	}
-	stop, err := watcher.WatchAccount(rp.client.ctx(), f.account, interest, f.noteReport)
+	stop, err := rp.account.backend.WatchAccount(rp.client.ctx(), interest, f.noteReport)
 	f.stopWatching = stop
 	return err
 }

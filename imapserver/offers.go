@@ -6,27 +6,34 @@ import (
 	"github.com/emersion/go-imap/v2"
 
 	"github.com/starling-mail/starling/internal/mailstore"
-	"github.com/starling-mail/starling/internal/proxy/contract"
 )
 
-var _ contract.Client = (*conn)(nil)
+var _ mailstore.BackendClient = (*conn)(nil)
 
-// Offers implements contract.Client. It is the part of appendCapabilities that depends on a backend.
+// Offers implements mailstore.BackendClient.
 func (c *conn) Offers(lacks mailstore.Ability, backend imap.CapSet) []imap.Cap {
-	var caps []imap.Cap
+	caps := appendRevisions(nil, lacks)
+	caps = appendOffered(caps, lacks)
+	caps = append(caps, passedCapabilities(backend, lacks)...)
+	hidden := c.srv.policy.Load().hidden
+	return slices.DeleteFunc(caps, func(name imap.Cap) bool { return hidden.Hides(string(name)) })
+}
+
+// appendRevisions appends the revisions of IMAP for an account that lacks some abilities.
+func appendRevisions(caps []imap.Cap, lacks mailstore.Ability) []imap.Cap {
+	caps = append(caps, imap.CapIMAP4rev1)
 	if lacks&mailstore.Rev2 == 0 {
 		caps = append(caps, imap.CapIMAP4rev2)
 	}
+	return caps
+}
+
+// appendOffered appends the rows of the table offered that such an account gets.
+func appendOffered(caps []imap.Cap, lacks mailstore.Ability) []imap.Cap {
 	for _, o := range offered {
 		if lacks&o.needs == 0 {
 			caps = append(caps, o.caps...)
 		}
 	}
-	for name := range backend {
-		if !isOwn(name) {
-			caps = append(caps, name)
-		}
-	}
-	hidden := c.srv.policy.Load().hidden
-	return slices.DeleteFunc(caps, func(name imap.Cap) bool { return hidden.Hides(string(name)) })
+	return caps
 }

@@ -17,7 +17,7 @@ import (
 // upstreamRuns reports whether the account's server runs a command. spec is the command's row of the
 // table, or zero.
 func (c *conn) upstreamRuns(spec *command) bool {
-	return c.account.passesCommands && c.state != notAuthenticated && (spec.run == nil || spec.passed)
+	return c.account.onBackend() && c.state != notAuthenticated && (spec.run == nil || spec.passed)
 }
 
 // passOn passes the command with its arguments on to the account's server.
@@ -32,7 +32,7 @@ func (c *conn) passOn(name string) error {
 // understood reads the arguments of a command by the function read. If the account is on a backend
 // and Starling does not know some of the arguments, it passes the command on and returns false.
 func understood[T any](c *conn, name string, read func(*imapwire.Decoder) (T, error), knows func(*T) error) (args T, ok bool, err error) {
-	if !c.account.passesCommands {
+	if !c.account.onBackend() {
 		args, err = read(&c.dec)
 		if err == nil {
 			err = knows(&args)
@@ -65,7 +65,7 @@ func reread[T any](c *conn, list []imapwire.Value, read func(*imapwire.Decoder) 
 
 // pass runs a command on the account's server. The client gets the server's responses.
 func (c *conn) pass(name string, args []imapwire.Value) error {
-	reply, err := c.account.passer.Pass(c.ctx(), c.user.Account, c.passed(name, args), passedResponses{c})
+	reply, err := c.account.backend.Pass(c.ctx(), c.passed(name, args), passedResponses{c})
 	return c.respondAsPassed(reply, err)
 }
 
@@ -79,7 +79,7 @@ func (c *conn) passed(name string, args []imapwire.Value) mailstore.Passed {
 	return p
 }
 
-// respondAsPassed continues a command with the results of mailstore.Passer.Pass.
+// respondAsPassed continues a command with the results of mailstore.Backend.Pass.
 func (c *conn) respondAsPassed(reply mailstore.PassedReply, err error) error {
 	switch {
 	case reply.Incomplete:
@@ -130,15 +130,11 @@ func isOwn(capability imap.Cap) bool {
 	return ownExtensions[name] || several && ownExtensions[class+"="]
 }
 
-// passedCapabilities returns the capabilities of the account's server that need nothing of
-// Starling, in alphabetical order.
-func (c *conn) passedCapabilities() []imap.Cap {
-	if !c.account.passesCommands {
-		return nil
-	}
-	all := c.account.passer.Capabilities(c.user.Account)
+// passedCapabilities returns those of a server's capabilities that need nothing of Starling, in
+// alphabetical order.
+func passedCapabilities(all imap.CapSet, lacks mailstore.Ability) []imap.Cap {
 	list := slices.DeleteFunc(slices.Sorted(maps.Keys(all)), func(capability imap.Cap) bool {
-		return isOwn(capability) || capability == imap.CapStatusSize && !c.lacks(mailstore.Sizes) // offered already
+		return isOwn(capability) || capability == imap.CapStatusSize && lacks&mailstore.Sizes == 0 // offered already
 	})
 	for i := range list {
 		if rights, ok := strings.CutPrefix(string(list[i]), "RIGHTS="); ok {

@@ -1,13 +1,11 @@
 package imapserver_test
 
 import (
-	"context"
 	"errors"
 	"io"
 	"strings"
 	"testing"
 	"testing/synctest"
-	"time"
 
 	"github.com/emersion/go-imap/v2"
 
@@ -24,13 +22,11 @@ type passer struct {
 	err    error
 }
 
-func (p *passer) Capabilities(mailbox.AccountID) imap.CapSet {
+func (p *passer) Capabilities() imap.CapSet {
 	return imap.CapSet{"IMAP4rev1": {}, "XNEW": {}, "ACL": {}, "RIGHTS=TEKX": {}, "AUTH=PLAIN": {}, "COMPRESS=DEFLATE": {}, "MESSAGELIMIT=1000": {}}
 }
 
-func (p *passer) PollInterval(mailbox.AccountID) time.Duration { return time.Minute }
-
-func (p *passer) Pass(_ context.Context, _ mailbox.AccountID, command mailstore.Passed, to io.Writer) (mailstore.PassedReply, error) {
+func (p *passer) Pass(command mailstore.Passed, to io.Writer) (mailstore.PassedReply, error) {
 	p.asked = append(p.asked, command)
 	if _, err := io.WriteString(to, p.answer); err != nil {
 		return p.reply, err
@@ -55,6 +51,7 @@ func TestPassOn(t *testing.T) {
 		"cut short": {passer: passer{answer: "* X {5}\r\na", reply: mailstore.PassedReply{Incomplete: true}, err: errors.New("cut")}, command: "XNEW", asked: 1,
 			closed: true},
 		"new item":     {passer: passer{reply: ok}, command: "STATUS INBOX (MESSAGES X-GUID)", asked: 1, want: ". OK [X 1] their text\r\n"},
+		"deleted":      {passer: passer{reply: ok}, command: "STATUS INBOX (DELETED)", asked: 1, want: ". OK [X 1] their text\r\n"},
 		"old item":     {command: "STATUS INBOX (MESSAGES)", want: "* STATUS \"INBOX\" (MESSAGES 3)\r\n. OK STATUS completed\r\n"},
 		"new option":   {passer: passer{reply: ok}, command: "LIST \"\" % RETURN (MYRIGHTS)", asked: 1, want: ". OK [X 1] their text\r\n"},
 		"ours":         {command: "NOOP", want: ". OK NOOP completed\r\n"},
@@ -64,7 +61,7 @@ func TestPassOn(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) {
 				testwait.LimitBubble(t)
 				p := c.passer
-				conn := openUpstream(t, &fakeUpstream{backend: mailstore.Traits{Passer: &p, Lacks: mailstore.Sharing}})
+				conn := openUpstream(t, &fakeUpstream{backend: &fakeBackend{passer: &p}, traits: mailstore.Traits{Lacks: mailstore.Sharing}})
 				conn.Send(". " + c.command + "\r\n")
 				synctest.Wait()
 				got := conn.Received()

@@ -96,7 +96,7 @@ func (b *bodyCache) follow(r readerKey, n uint32, limit int64) (next imap.SeqSet
 
 // readAhead reads the next messages in advance if the client has read one message and reads in
 // order. It does not wait.
-func (f *fetcher) readAhead(from mailstore.Relay) {
+func (f *fetcher) readAhead(from mailstore.Backend) {
 	size := f.srv.settings.Load().ReadAhead
 	if size == 0 || f.bodyCache == 0 || len(f.rows) != 1 {
 		return
@@ -153,7 +153,7 @@ func (b *bodyCache) lacks(key bodyKey, uids []imap.UID) (missing []imap.UID, siz
 type aheadReader struct {
 	ctx    context.Context
 	srv    *Server
-	source mailstore.Relay
+	source mailstore.Backend
 	key    bodyKey    // the mailbox
 	uids   []imap.UID // in the order in which the client will probably read them
 	size   int64      // the largest sum of the messages' sizes, in octets
@@ -176,7 +176,7 @@ func (a *aheadReader) run() {
 // are too large for the cache.
 func (a *aheadReader) sizes() map[imap.UID]int64 {
 	sizes := map[imap.UID]int64{}
-	answer := a.source.Fetch(a.ctx, a.key.box, imap.UIDSetNum(a.uids...), &imapwire.FetchItems{Size: true})
+	answer := a.source.Fetch(a.ctx, a.key.box, imap.UIDSetNum(a.uids...), nil, &imapwire.FetchItems{Size: true})
 	for uid := answer.Next(); uid != 0; uid = answer.Next() {
 		if item := answer.Item(); item != nil {
 			sizes[uid], _ = strconv.ParseInt(string(item.Value), 10, 64)
@@ -207,7 +207,7 @@ func (a *aheadReader) read(sizes map[imap.UID]int64) {
 	}
 	a.srv.bodies.ahead.remain(a.key, left)
 	wholeMessage := &imapwire.FetchItems{Sections: make([]imapwire.FetchSection, 1)} // BODY.PEEK[]
-	answer := a.source.Fetch(a.ctx, a.key.box, left, wholeMessage)
+	answer := a.source.Fetch(a.ctx, a.key.box, left, nil, wholeMessage)
 
 	room := 2 * a.size // RFC822.SIZE may be an estimate
 	var rows []*mailstore.Row

@@ -78,7 +78,7 @@ func (r *numberedSource) take() []string {
 
 // openNumbered opens a mailbox with 60 messages of the source.
 func openNumbered(t *testing.T, source *numberedSource, settings imapserver.Settings) (*imaptest.Conn, *fakeUpstream) {
-	store := &fakeUpstream{backend: mailstore.Traits{Relay: source}, mail: slices.Repeat([]string{"\r\n"}, 60)}
+	store := &fakeUpstream{backend: &fakeBackend{source: source}, mail: slices.Repeat([]string{"\r\n"}, 60)}
 	conn := serveUpstream(t, store, settings).Connect()
 	conn.Send(". LOGIN alice secret\r\n. SELECT INBOX\r\n")
 	synctest.Wait()

@@ -63,7 +63,7 @@ func TestRefusalsHaveNoSecrets(t *testing.T) {
 		t.Run(name, func(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) {
 				testwait.LimitBubble(t)
-				store := &fakeUpstream{backend: mailstore.Traits{Passer: &passer{reply: mailstore.PassedReply{Type: "BAD", Text: c.answer}}}}
+				store := &fakeUpstream{backend: &fakeBackend{passer: &passer{reply: mailstore.PassedReply{Type: "BAD", Text: c.answer}}}}
 				conn := openUpstream(t, store)
 				conn.Send(c.commands + "\r\n")
 				synctest.Wait()

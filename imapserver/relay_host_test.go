@@ -22,7 +22,7 @@ import (
 // A relayHost relays all logins. The test plays both the clients and the backend.
 type relayHost struct {
 	*host
-	backends chan *fakeBackend      // for the next logins
+	backends chan *fakeRelayed      // for the next logins
 	onCall   atomic.Pointer[onCall] // nil: no call waits
 }
 
@@ -30,7 +30,7 @@ type relayHost struct {
 type onCall func(name string)
 
 func newRelayHost(t *testing.T) *relayHost {
-	h := &relayHost{host: newHost(t, imapserver.DefaultSettings()), backends: make(chan *fakeBackend, 2)}
+	h := &relayHost{host: newHost(t, imapserver.DefaultSettings()), backends: make(chan *fakeRelayed, 2)}
 	h.shutdown()
 	h.closed = false
 	h.options.Auth = relayAuth{h.options.Auth, h}
@@ -67,8 +67,8 @@ func (a relayAuth) LoginAs(context.Context, netip.Addr, auth.Credentials) (mailb
 	return user, nil
 }
 
-// A fakeBackend implements imaprelay.Backend and imaprelay.Conn.
-type fakeBackend struct {
+// A fakeRelayed implements imaprelay.Backend and imaprelay.Conn.
+type fakeRelayed struct {
 	net.Conn
 	h          *relayHost
 	link       imaprelay.Link
@@ -78,8 +78,8 @@ type fakeBackend struct {
 }
 
 // expectLogin prepares a backend for the next login. own is the node's end of the connection.
-func (h *relayHost) expectLogin(own net.Conn, closeWrite func() error, capabilities string) *fakeBackend {
-	b := &fakeBackend{Conn: own, h: h, closeWrite: closeWrite}
+func (h *relayHost) expectLogin(own net.Conn, closeWrite func() error, capabilities string) *fakeRelayed {
+	b := &fakeRelayed{Conn: own, h: h, closeWrite: closeWrite}
 	b.link = imaprelay.Link{Conn: b, Socket: nonblock.New(own), Login: &imaprelay.Login{Capabilities: strings.Fields(capabilities)}}
 	if b.link.Socket != nil {
 		b.Conn = b.link.Socket
@@ -88,26 +88,26 @@ func (h *relayHost) expectLogin(own net.Conn, closeWrite func() error, capabilit
 	return b
 }
 
-func (b *fakeBackend) Link() *imaprelay.Link            { return &b.link }
-func (b *fakeBackend) Follow(imaprelay.Follower)        { b.h.call("Follow") }
-func (b *fakeBackend) Changed(imaprelay.Mailbox)        { b.h.call("Changed") }
-func (b *fakeBackend) Hold(mailbox.CredentialHolder)    {}
-func (b *fakeBackend) Release(mailbox.CredentialHolder) { b.Close() }
-func (b *fakeBackend) Check(context.Context)            {}
-func (b *fakeBackend) NetConn() net.Conn                { return b.Conn }
-func (b *fakeBackend) CloseWrite() error                { return b.closeWrite() }
-func (b *fakeBackend) Sent()                            { b.owesAnswer.Store(true) }
-func (b *fakeBackend) Received()                        { b.owesAnswer.Store(false) }
-func (b *fakeBackend) Completed(imaprelay.Result)       {}
+func (b *fakeRelayed) Link() *imaprelay.Link            { return &b.link }
+func (b *fakeRelayed) Follow(imaprelay.Follower)        { b.h.call("Follow") }
+func (b *fakeRelayed) Changed(imaprelay.Mailbox)        { b.h.call("Changed") }
+func (b *fakeRelayed) Hold(mailbox.CredentialHolder)    {}
+func (b *fakeRelayed) Release(mailbox.CredentialHolder) { b.Close() }
+func (b *fakeRelayed) Check(context.Context)            {}
+func (b *fakeRelayed) NetConn() net.Conn                { return b.Conn }
+func (b *fakeRelayed) CloseWrite() error                { return b.closeWrite() }
+func (b *fakeRelayed) Sent()                            { b.owesAnswer.Store(true) }
+func (b *fakeRelayed) Received()                        { b.owesAnswer.Store(false) }
+func (b *fakeRelayed) Completed(imaprelay.Result)       {}
 
-func (b *fakeBackend) Write(p []byte) (int, error) {
+func (b *fakeRelayed) Write(p []byte) (int, error) {
 	if b.link.Fenced {
 		b.h.call("Write")
 	}
 	return b.Conn.Write(p)
 }
 
-func (b *fakeBackend) Close() error {
+func (b *fakeRelayed) Close() error {
 	b.h.call("Close")
 	b.closed.Store(true)
 	return b.Conn.Close()
@@ -152,7 +152,7 @@ func (h *relayHost) connect() (net.Listener, *client) {
 type relayed struct {
 	client, backend *client
 	socket          *net.TCPConn // below client
-	own             *fakeBackend
+	own             *fakeRelayed
 }
 
 // newBackend prepares a backend with a socket for the next login.

@@ -70,7 +70,7 @@ func (sr *searcher) newSearch() *search {
 	scope := &searchScope{
 		store:         sr.store,
 		index:         sr.index,
-		upstream:      sr.account.searcher,
+		upstream:      sr.account.backend,
 		commands:      sr.client.ctx(),
 		session:       sr.client,
 		began:         sr.current.began,

@@ -15,7 +15,7 @@ import (
 
 // searchMailboxes is ESEARCH (RFC 7377). Each mailbox with matches gets its own response.
 func (cmd searchCommands) searchMailboxes() error {
-	if !cmd.account.searchesItself {
+	if cmd.account.onBackend() {
 		return errUnknown // a backend does the searching
 	}
 	args, err := cmd.dec.ESearch()

@@ -32,7 +32,7 @@ func compiledSize(keys imapwire.SearchAnd) (bytes int64) {
 // caller must call end before it writes the result, because the client may be slow.
 func (sr *searcher) takeKeyMemory(keys imapwire.SearchAnd, deadline time.Time) (end func(), err error) {
 	bytes := compiledSize(keys)
-	if bytes < largeSearch || !sr.account.searchesItself { // a slow backend must not hold up other users
+	if bytes < largeSearch || sr.account.onBackend() { // a slow backend must not hold up other users
 		return func() {}, nil
 	}
 	return awaitMemory(sr.client, deadline, func(ctx context.Context) (func(), error) {

@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"github.com/starling-mail/starling/internal/format/imapwire"
+	"github.com/starling-mail/starling/internal/mailstore"
 	"github.com/starling-mail/starling/mailbox"
 )
 
@@ -26,9 +27,12 @@ func TestLargeSearchesTakeTurns(t *testing.T) {
 		take := func(user byte, isBuiltIn bool, keys imapwire.SearchAnd) (func(), error) {
 			sr := searcher{
 				client:  patientClient{},
-				account: &account{searchesItself: isBuiltIn},
+				account: new(account),
 				access:  access{user: &connUser{Account: mailbox.AccountID{user}}},
 				workers: &workers,
+			}
+			if !isBuiltIn {
+				sr.account.backend = struct{ mailstore.Backend }{}
 			}
 			return sr.takeKeyMemory(keys, time.Now().Add(time.Minute))
 		}

@@ -85,7 +85,7 @@ func (m remoteMessages) inheritSortValues(so *sorter, table sorting.Mailbox) err
 	now := samples{table: table}
 	items := imapwire.FetchItems{InternalDate: true, Size: true, Sections: []imapwire.FetchSection{sortedHeader}}
 	err := whileConnected(so.client, func(ctx context.Context) error {
-		now.digests = digestsOf(m.source.Fetch(ctx, so.session.box, so.session.sampledUIDs(&earlier), &items))
+		now.digests = digestsOf(m.source.Fetch(ctx, so.session.box, so.session.sampledUIDs(&earlier), nil, &items))
 		return nil
 	})
 	if err != nil || now.digests == nil || so.sortedMailbox() != table { // the backend may have changed meanwhile

@@ -60,7 +60,7 @@ func TestSortRemote(t *testing.T) {
 		t.Fatal(err)
 	}
 	proxy := &host{t: t, log: h.log, store: h.store, user: h.user, options: h.options}
-	proxy.options.Store = &fakeUpstream{Store: h.store, backend: mailstore.Traits{Relay: &imapSource{conn: upstream}}}
+	proxy.options.Store = &fakeUpstream{Store: h.store, backend: &fakeBackend{source: &imapSource{conn: upstream}}}
 	if proxy.server, err = imapserver.New(proxy.options); err != nil {
 		t.Fatal(err)
 	}
@@ -87,7 +87,7 @@ func TestSortContinues(t *testing.T) {
 				{Name: "INTERNALDATE", Value: fmt.Appendf(nil, "\"%02d-Feb-2024 03:04:05 +0100\"", day)}}}
 		}
 		source := &scriptedSource{messages: []scriptedMessage{received(1, 7)}, failure: &mailbox.Error{Kind: mailbox.Unavailable, Op: "fetch"}}
-		conn := openUpstream(t, &fakeUpstream{backend: mailstore.Traits{Relay: source}})
+		conn := openUpstream(t, &fakeUpstream{backend: &fakeBackend{source: source}})
 		for _, want := range []string{". NO [UNAVAILABLE]", "* SORT 3 1 2\r\n. OK"} {
 			conn.Send(". SORT (ARRIVAL) UTF-8 ALL\r\n")
 			synctest.Wait()
@@ -117,7 +117,7 @@ func TestSortInvalidDate(t *testing.T) {
 		}
 		source := &scriptedSource{messages: []scriptedMessage{message(1, "07-Feb-2024"), message(2, "")},
 			failure: &mailbox.Error{Kind: mailbox.Unavailable, Op: "fetch"}}
-		conn := openUpstream(t, &fakeUpstream{backend: mailstore.Traits{Relay: source}})
+		conn := openUpstream(t, &fakeUpstream{backend: &fakeBackend{source: source}})
 		for _, want := range []string{". NO [UNAVAILABLE]", "* SORT 2 3 1\r\n. OK"} {
 			conn.Send(". SORT (ARRIVAL) UTF-8 ALL\r\n")
 			synctest.Wait()

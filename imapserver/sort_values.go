@@ -16,7 +16,6 @@ import (
 	"github.com/starling-mail/starling/internal/format/imapwire"
 	"github.com/starling-mail/starling/internal/format/message"
 	"github.com/starling-mail/starling/internal/mailstore"
-	"github.com/starling-mail/starling/internal/proxy/contract"
 	"github.com/starling-mail/starling/mailbox"
 )
 
@@ -214,7 +213,7 @@ var sortedHeader = imapwire.FetchSection{FetchItemBodySection: imap.FetchItemBod
 // remoteSortValues reads the given fields of messages from a backend, and calls the function add
 // for each message. So the messages of every backend can be sorted, and in the same order as those
 // in the store.
-func (so *sorter) remoteSortValues(from contract.Messages, uids imap.UIDSet, fields mailstore.Fields, add func(sorting.Message) error) error {
+func (so *sorter) remoteSortValues(from mailstore.Backend, uids imap.UIDSet, fields mailstore.Fields, add func(sorting.Message) error) error {
 	items := imapwire.FetchItems{InternalDate: fields&mailstore.FieldReceived != 0, Size: fields&mailstore.FieldSize != 0}
 	if fields == mailstore.FieldReceived {
 		items.Size = true // otherwise the answer would lack messages whose date is invalid

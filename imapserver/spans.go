@@ -23,7 +23,7 @@ const (
 // spans returns the set that names uids to the store, for a command with the set named. For a backend
 // it includes the gaps that the client's own ranges cover.
 func (c *conn) spans(named imap.NumSet, uids imap.UIDSet) imap.UIDSet {
-	if !c.account.takesRanges || len(uids) < 2 {
+	if !c.account.onBackend() || len(uids) < 2 {
 		return uids
 	}
 	return uidset.Join(uids, uidset.Intersect(c.session.gapsAmong(uids), c.session.view.Ranges(named)))
@@ -42,7 +42,7 @@ func (s *session) gapsAmong(uids imap.UIDSet) imap.UIDSet {
 // loadsFlags reports whether the flags of the selected mailbox come from a backend on demand. One
 // without mod-sequences has listed them all at SELECT.
 func (c *conn) loadsFlags() bool {
-	return c.account.takesRanges && !c.session.noModSeqs && !c.lacks(mailstore.ModSeqs)
+	return c.account.onBackend() && !c.session.noModSeqs && !c.lacks(mailstore.ModSeqs)
 }
 
 // flagsAtOnce returns the number of messages whose flags a command reads in one step.

@@ -48,7 +48,7 @@ func (c *conn) respondToStatus(args *imapwire.Status, info mailstore.Info, err e
 // knowsStatus returns an error if Starling cannot answer STATUS with these items. For accounts on a
 // backend, the server then answers, for example how many messages are recent or deleted.
 func (c *conn) knowsStatus(items *imap.StatusOptions, mailboxID bool) error {
-	if c.account.passesCommands && (items.NumRecent || items.NumDeleted || items.DeletedStorage) {
+	if c.account.onBackend() && (items.NumRecent || items.NumDeleted || items.DeletedStorage) {
 		return errUnknown
 	}
 	return cmp.Or(
@@ -59,11 +59,6 @@ func (c *conn) knowsStatus(items *imap.StatusOptions, mailboxID bool) error {
 
 // writeStatus writes the STATUS response for one mailbox.
 func (c *conn) writeStatus(items *imap.StatusOptions, withMailboxID bool, info *mailstore.Info) error {
-	if c.account.deletedUncounted && (items.NumDeleted || items.DeletedStorage) {
-		if err := c.countDeleted(info); err != nil {
-			return err
-		}
-	}
 	n := &info.Counts
 	if info.UIDValidity == 0 {
 		return nil // the backend has refused STATUS for a mailbox in a list (RFC 5819 §2)
@@ -104,18 +99,6 @@ func (c *conn) writeStatus(items *imap.StatusOptions, withMailboxID bool, info *
 	}
 	c.enc.MailboxStatusID(items, &data, id)
 	return nil
-}
-
-// countDeleted counts the messages with \Deleted and their size.
-func (c *conn) countDeleted(info *mailstore.Info) error {
-	n := &info.Counts
-	n.Deleted, n.DeletedSize = 0, 0
-	return c.eachIn(info, 1, mailstore.FieldFlags|mailstore.FieldSize, func(r *mailstore.Row) {
-		if r.Flags.System&mailbox.Deleted != 0 {
-			n.Deleted++
-			n.DeletedSize += r.Size
-		}
-	})
 }
 
 // eachIn calls the function do for each message of a mailbox, beginning with the given UID.

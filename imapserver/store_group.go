@@ -11,7 +11,6 @@ import (
 	"github.com/starling-mail/starling/internal/mailstore"
 	"github.com/starling-mail/starling/internal/mailstore/semantics"
 	"github.com/starling-mail/starling/internal/proxy/clientcommand"
-	"github.com/starling-mail/starling/internal/proxy/contract"
 	"github.com/starling-mail/starling/internal/tracker"
 	"github.com/starling-mail/starling/mailbox"
 )
@@ -21,7 +20,7 @@ import (
 type storeGroup struct {
 	conn    *conn
 	chunks  []storeChunk
-	results []contract.Result[mailstore.Flagged] // for the first chunks
+	results []mailstore.Result[mailstore.Flagged] // for the first chunks
 
 	before     []tracker.FlagRow // see isOnlyEffect
 	foreign    imap.UIDSet       // changed by others, so that the client may have other flags than those of before
@@ -38,9 +37,9 @@ type storeChunk struct {
 	stored imap.UIDSet // the messages for which the client has got its responses
 }
 
-func (chunk *storeChunk) request() contract.StoreRequest {
+func (chunk *storeChunk) request() mailstore.StoreRequest {
 	s := chunk.storer
-	return contract.StoreRequest{UIDs: s.spans(s.which.named, chunk.uids), Update: s.update}
+	return mailstore.StoreRequest{UIDs: s.spans(s.which.named, chunk.uids), Update: s.update}
 }
 
 func (g *storeGroup) add(s *storer, uids imap.UIDSet) {
@@ -48,16 +47,16 @@ func (g *storeGroup) add(s *storer, uids imap.UIDSet) {
 }
 
 // send updates the first chunks, and returns their number. to may be nil.
-func (g *storeGroup) send(ctx context.Context, to contract.Batcher) int {
+func (g *storeGroup) send(ctx context.Context, to mailstore.Batcher) int {
 	c := g.conn
 	c.session.view.BeginStore()
 	g.readEarlierFlags(ctx)
 	if to == nil {
 		request := g.chunks[0].request()
 		done, err := c.srv.opts.Store.UpdateFlags(ctx, c.session.box, request.UIDs, request.Update)
-		g.results = []contract.Result[mailstore.Flagged]{{Value: done, Err: err}}
+		g.results = []mailstore.Result[mailstore.Flagged]{{Value: done, Err: err}}
 	} else {
-		requests := make([]contract.StoreRequest, len(g.chunks))
+		requests := make([]mailstore.StoreRequest, len(g.chunks))
 		for i := range g.chunks {
 			requests[i] = g.chunks[i].request()
 		}
@@ -122,7 +121,7 @@ func (g *storeGroup) reachChanges() {
 	g.changed = uidset.Merge(g.changed)
 }
 
-func (g *storeGroup) writeChunk(chunk *storeChunk, result contract.Result[mailstore.Flagged]) error {
+func (g *storeGroup) writeChunk(chunk *storeChunk, result mailstore.Result[mailstore.Flagged]) error {
 	if result.Err != nil {
 		return result.Err
 	}

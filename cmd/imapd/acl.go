@@ -90,7 +90,7 @@ func (a *app) revokeRights(o admin.ChangeRights) error {
 	if err := change(a, o); err != nil {
 		return err
 	}
-	// This fails for a group, and with a server of an earlier version.
+	// This fails for a group.
 	left, _ := do(a, admin.EffectiveRights{User: o.User, Mailbox: o.Mailbox, Who: o.Who})
 	after, err := do(a, admin.ListRights{User: o.User})
 	switch {

@@ -166,7 +166,7 @@ func (a *app) findLockouts(r *loginTest, remote netip.Addr) error {
 		which.Address = remote.String()
 	}
 	locked, err := do(a, admin.ListLockouts{Selection: which})
-	if mailbox.KindOf(err) == mailbox.Cannot { // no server is running, or one of an older version
+	if mailbox.KindOf(err) == mailbox.Cannot { // no server is running
 		return nil
 	}
 	r.Lockouts = locked.Lockouts

@@ -7,7 +7,6 @@ import (
 
 	"github.com/starling-mail/starling/internal/admin"
 	"github.com/starling-mail/starling/internal/base/display"
-	"github.com/starling-mail/starling/mailbox"
 )
 
 func (a *app) resumeCleanupCommand() *cobra.Command {
@@ -45,9 +44,7 @@ func (a *app) tellRemovedUsers() {
 // erase completes a deletion for good, and says what remains of the mail.
 func (a *app) erase(o admin.Erase) error {
 	remains, err := do(a, o)
-	if mailbox.KindOf(err) == mailbox.Cannot { // the running server has an earlier version
-		remains = []string{"the mail is deleted, but its text may stay in the files of the store: " + err.Error()}
-	} else if err != nil {
+	if err != nil {
 		return fmt.Errorf("the mail is deleted, but its text may stay in the files of the store: %w", err)
 	}
 	for _, line := range remains {

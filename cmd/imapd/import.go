@@ -63,7 +63,6 @@ Exit codes: 0 all mail was imported; 1 failure, or some mail could not be read o
 	cmd.Flags().BoolVar(&o.MboxO, "mboxo", false, `the mbox file quotes only "From ", not ">From "`)
 	cmd.Flags().BoolVar(&again, "again", false, "import all messages again, even those of earlier imports")
 	from.flags(cmd)
-	cmd.SetGlobalNormalizationFunc(presentFlagName)
 	return cmd
 }
 

@@ -58,7 +58,6 @@ migrations" lists these users too, and "imapd upstream move USER --back" gives u
 		Args: f.check,
 		RunE: func(_ *cobra.Command, args []string) error { return a.migrate(f, args) },
 	}
-	cmd.SetGlobalNormalizationFunc(presentFlagName)
 	s := cmd.Flags()
 	s.StringVar(&f.To, "to", "", "the `target`: an [[upstream]], UPSTREAM/HOST:PORT, or local")
 	s.StringVar(&f.userList, "user-list", "", "`file` with the users, as for import")

@@ -84,7 +84,7 @@ func (a *app) reportingVacantRights(cmd *cobra.Command) *cobra.Command {
 	cmd.RunE = func(cmd *cobra.Command, args []string) error {
 		before, beforeErr := do(a, admin.ListVacantRights{})
 		err := run(cmd, args)
-		if beforeErr != nil { // the command has reported it, or the server has an earlier version
+		if beforeErr != nil { // the command has reported it
 			return err
 		}
 		after, afterErr := do(a, admin.ListVacantRights{})

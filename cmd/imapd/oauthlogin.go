@@ -69,7 +69,6 @@ configuration: flags specify the provider and your application there. See docs/g
 	f.how.add(cmd, "")
 	addClientFlags(cmd, &f.client, withTokenFile)
 	f.tls.flags(cmd, withTokenFile)
-	cmd.SetGlobalNormalizationFunc(presentFlagName)
 	return cmd
 }
 

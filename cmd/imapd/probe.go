@@ -98,7 +98,6 @@ successful round), or the mailbox could not be deleted at the end.`,
 	flags.StringVar(&f.serverName, "upstream-name", "", "`name` that each certificate must have, instead of the node's host")
 	flags.BoolVar(&a.json, "json", false, "print one JSON object at the end")
 	flags.BoolVarP(&f.verbose, "verbose", "v", false, "print a line for each round, with the slowest change of each pair")
-	cmd.SetGlobalNormalizationFunc(presentFlagName)
 	return cmd
 }
 

@@ -1,7 +1,6 @@
 package main
 
 import (
-	"cmp"
 	"errors"
 	"fmt"
 	"strings"
@@ -66,7 +65,7 @@ func (a *app) quotaList() *cobra.Command {
 			if err != nil {
 				return err
 			}
-			shared, err := do(a, admin.ListSharedQuotas{}) // a server of the first released version has none
+			shared, err := do(a, admin.ListSharedQuotas{})
 			return errors.Join(err, a.showQuotas(list, shared))
 		},
 	})
@@ -207,12 +206,8 @@ func (a *app) setQuota(name string, f *quotaSetFlags) error {
 	case !f.limits.given():
 		return usageErrorf("give --storage, --messages, --mailboxes or --default")
 	}
-	q, err := do(a, admin.GetQuota{User: name})
-	if err != nil {
-		return err
-	}
 	l, _ := f.limits.parse() // checked above
-	return change(a, admin.SetQuota{User: name, Changes: &l, Limits: new(l.Over(q.Limits))})
+	return change(a, admin.SetQuota{User: name, Changes: &l})
 }
 
 // limitFlags are limits given on the command line. An empty field leaves its limit as it is.
@@ -400,23 +395,14 @@ func (a *app) setShared(name string, f *quotaSetFlags) error {
 	if !f.limits.given() && !f.changesShared() {
 		return usageErrorf("give a limit, --add, --remove or --default")
 	}
-	current, err := a.findShared(name)
-	if mailbox.KindOf(err) == mailbox.NonExistent {
-		current, err = mailbox.SharedQuota{Limits: mailbox.Unlimited}, nil
-	}
-	if err != nil {
-		return err
-	}
 	o := admin.SetSharedQuota{Name: name, SharedQuotaChange: admin.SharedQuotaChange{Add: f.add, Remove: f.remove}}
 	if f.limits.given() {
 		l, _ := f.limits.parse() // the caller has checked the flags
 		o.Changes = &l
-		o.Limits = new(l.Over(current.Limits))
 	}
 	if f.each.given() {
 		l, _ := f.each.parse()
 		o.EachChanges = &l
-		o.Each = new(l.Over(*cmp.Or(current.Each, &mailbox.Unlimited)))
 	}
 	return change(a, o)
 }

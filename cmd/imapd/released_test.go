@@ -45,11 +45,6 @@ func commandLine() (list []string) {
 		list = append(list, cmd.CommandPath())
 		cmd.LocalFlags().VisitAll(func(f *pflag.Flag) {
 			list = append(list, cmd.CommandPath()+" --"+f.Name+" "+f.Value.Type())
-			for released := range renamedFlags {
-				if cmd.Flag(released) == f {
-					list = append(list, cmd.CommandPath()+" --"+released+" "+f.Value.Type())
-				}
-			}
 			if f.Shorthand != "" {
 				list = append(list, cmd.CommandPath()+" -"+f.Shorthand+" "+f.Value.Type())
 			}

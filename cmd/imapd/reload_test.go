@@ -80,8 +80,8 @@ func TestReloadTakesWhatIsMarked(t *testing.T) {
 	next.Quota = config.Quota{DefaultStorage: 5, DefaultMessages: 6}
 	next.Listen = nil
 	merged, _, _ := config.Reload(current, next)
-	left, _ := config.Diff(&merged, next)
-	taken, kept := config.Diff(current, &merged)
+	_, left, _ := config.Reload(&merged, next)
+	_, taken, kept := config.Reload(current, &merged)
 	if len(left) > 0 || len(kept) > 0 || len(taken) < 10 {
 		t.Errorf("not reloaded: %v; reloaded without being marked: %v; reloaded: %v", left, kept, taken)
 	}

@@ -105,6 +105,5 @@ device with the same topic or token. Apple Mail adds its devices itself.`,
 	cmd.Flags().StringVar(&d.Name, "name", "", "`name` of the device, such as Phone")
 	cmd.Flags().StringArrayVar(&d.Folders, "mailbox", []string{"INBOX"}, "notify of new mail in this `mailbox`; repeatable")
 	cmd.Flags().StringVar(&d.Shows, "shows", "subject", "the `content` of a notification: count, sender, subject or preview")
-	cmd.SetGlobalNormalizationFunc(presentFlagName)
 	return cmd
 }

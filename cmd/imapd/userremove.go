@@ -93,7 +93,7 @@ NAME must be the login name, not an alias.`,
 
 // warnOfDeferral says so if the mail of a removed user is deferred because of a migration.
 func (a *app) warnOfDeferral(name string) {
-	effect, _ := do(a, admin.ExplainMigration{User: name}) // the server of an earlier release cannot tell
+	effect, _ := do(a, admin.ExplainMigration{User: name}) // the warning is optional
 	if effect.Deferral != "" {
 		fmt.Fprintf(a.stderr, "warning: mail for this user is deferred, because %s\n", effect.Deferral)
 	}

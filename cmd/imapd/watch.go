@@ -88,7 +88,6 @@ its output has gone, or as --count and --timeout say. See docs/guides/watch.md.`
 		"`file` with the password in its first line, read for each login (default: ask)")
 	s.StringVar(&f.server.tokenFile, "token-file", "", "`file` with an OAuth 2.0 token, or with the credentials to get tokens")
 	f.server.tls.flags(cmd, "")
-	cmd.SetGlobalNormalizationFunc(presentFlagName)
 	return cmd
 }
 

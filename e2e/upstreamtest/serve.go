@@ -47,7 +47,6 @@ func Serve(t testing.TB, ln net.Listener, s Server) (stop func()) {
 	trackers := tracker.New(tracker.Options{Store: s.Store, Bus: s.Bus, Log: zerolog.Nop()})
 	server, err := imapserver.New(imapserver.Options{
 		Store:    s.Store,
-		Batches:  true,
 		Trackers: trackers,
 		Auth:     s,
 		Log:      zerolog.Nop(),

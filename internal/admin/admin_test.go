@@ -109,9 +109,9 @@ func TestControl(t *testing.T) {
 	for _, remote := range []bool{false, true} {
 		t.Run(map[bool]string{false: "service", true: "client"}[remote], func(t *testing.T) {
 			s := newService(t)
-			var c Control = s
+			c := s
 			if remote {
-				c = dial(t, NewHandler(s))
+				c = dial(t, NewHandler(s)).Service
 			}
 			testUsers(t, c)
 			testQuota(t, c)
@@ -128,74 +128,80 @@ func wantKind(t *testing.T, err error, want mailbox.Kind) {
 	}
 }
 
-func testUsers(t *testing.T, c Control) {
+func testUsers(t *testing.T, c *Service) {
 	ctx := t.Context()
-	u, err := c.AddUser(ctx, NewUser{Name: "Alice@Example.org", Password: "x", Aliases: []string{"a/b%2F?#"}, Admin: true})
+	u, err := Do(ctx, c, NewUser{Name: "Alice@Example.org", Password: "x", Aliases: []string{"a/b%2F?#"}, Admin: true})
 	if err != nil || u.Name != "alice@example.org" || !u.Admin || !u.HasPassword || time.Since(u.Created) > time.Hour {
 		t.Fatalf("%+v %v", u, err)
 	}
-	_, err = c.AddUser(ctx, NewUser{Name: "alice@example.org"})
+	_, err = Do(ctx, c, NewUser{Name: "alice@example.org"})
 	wantKind(t, err, mailbox.AlreadyExists)
-	_, err = c.AddUser(ctx, NewUser{Name: ""})
+	_, err = Do(ctx, c, NewUser{Name: ""})
 	wantKind(t, err, mailbox.Cannot)
-	for _, err := range []error{c.SetPassword(ctx, "a/b%2F?#", "y"), c.SetDisabled(ctx, "a/b%2F?#", true), c.SetAliases(ctx, u.Name, []string{"b"})} {
+	for _, err := range []error{change(ctx, c, SetPassword{"a/b%2F?#", "y"}), change(ctx, c, SetDisabled{"a/b%2F?#", true}), change(ctx, c, SetAliases{u.Name, []string{"b"}})} {
 		if err != nil {
 			t.Error(err)
 		}
 	}
-	users, err := c.Users(ctx)
+	users, err := Do(ctx, c, ListUsers{})
 	if err != nil || len(users) != 1 || !users[0].Disabled || !slices.Equal(users[0].Aliases, []string{"b"}) {
 		t.Errorf("%+v %v", users, err)
 	}
-	if err := c.SetDisabled(ctx, "b", false); err != nil {
+	if err := change(ctx, c, SetDisabled{"b", false}); err != nil {
 		t.Error(err)
 	}
-	wantKind(t, c.SetPassword(ctx, "nobody", "y"), mailbox.NonExistent)
-	wantKind(t, c.RemoveUser(ctx, "b"), mailbox.NonExistent)
-	if _, err := c.AddUser(ctx, NewUser{Name: "gone"}); err != nil {
+	wantKind(t, change(ctx, c, SetPassword{"nobody", "y"}), mailbox.NonExistent)
+	wantKind(t, change(ctx, c, RemoveUser{"b"}), mailbox.NonExistent)
+	if _, err := Do(ctx, c, NewUser{Name: "gone"}); err != nil {
 		t.Error(err)
 	}
-	if err := c.RemoveUser(ctx, "gone"); err != nil {
+	if err := change(ctx, c, RemoveUser{"gone"}); err != nil {
 		t.Error(err)
 	}
 }
 
-func testQuota(t *testing.T, c Control) {
+func testQuota(t *testing.T, c *Service) {
 	ctx := t.Context()
-	if err := c.SetQuota(ctx, "b", &mailbox.QuotaLimits{Storage: 1000, Messages: -1}); err != nil {
+	if err := change(ctx, c, SetQuota{User: "b", Limits: &mailbox.QuotaLimits{Storage: 1000, Messages: -1}}); err != nil {
 		t.Error(err)
 	}
-	q, err := c.Quota(ctx, "b")
+	q, err := Do(ctx, c, GetQuota{"b"})
 	if err != nil || q.Limits != (mailbox.QuotaLimits{Storage: 1000, Messages: -1}) || !q.Own {
 		t.Errorf("%+v %v", q, err)
 	}
-	if err := c.SetQuota(ctx, "b", nil); err != nil {
+	if err := change(ctx, c, SetQuota{User: "b", Limits: nil}); err != nil {
 		t.Error(err)
 	}
-	if q, err = c.Quota(ctx, "b"); err != nil || q.Own {
+	if q, err = Do(ctx, c, GetQuota{"b"}); err != nil || q.Own {
 		t.Errorf("%+v %v", q, err)
 	}
-	var reports []quota.Recounted
-	sum, err := c.Recount(ctx, nil, true, func(r quota.Recounted) { reports = append(reports, r) })
-	if err != nil || sum != (quota.Summary{Accounts: 1}) || len(reports) != 1 || reports[0].Wrong() || reports[0].User != "alice@example.org" {
-		t.Errorf("%+v %+v %v", sum, reports, err)
+	var reports []Recounted
+	if err := Each(ctx, c, Recount{Mend: true}, func(r Recounted) { reports = append(reports, r) }); err != nil || len(reports) != 2 {
+		t.Fatalf("%+v %v", reports, err)
 	}
-	_, err = c.Recount(ctx, []string{"nobody"}, false, nil)
+	if r := reports[0]; r.User != "alice@example.org" || r.Was != r.Is || r.Err != nil {
+		t.Errorf("%+v", r)
+	}
+	if sum := reports[1].Summary; sum == nil || *sum != (quota.Summary{Accounts: 1}) {
+		t.Errorf("summary %+v", sum)
+	}
+	err = Each(ctx, c, Recount{Users: []string{"nobody"}}, func(Recounted) {})
 	wantKind(t, err, mailbox.NonExistent)
-	err = c.Check(ctx, mailstore.CheckOptions{}, func(f mailstore.Finding) { t.Errorf("%+v", f) })
+	err = Each(ctx, c, CheckStore{}, func(f mailstore.Finding) { t.Errorf("%+v", f) })
 	if err != nil {
 		t.Error(err)
 	}
-	wantKind(t, c.Backup(ctx, "relative"), mailbox.Cannot)
-	wantKind(t, c.MoveAccount(ctx, "b", "x", nil), mailbox.Cannot) // a store without shards
-	_, err = c.ShardOf(ctx, "b")
+	_, err = Do(ctx, c, BackUp{Folder: "relative", Keep: 1})
 	wantKind(t, err, mailbox.Cannot)
-	if err := c.Backup(ctx, filepath.Join(t.TempDir(), "copy")); err != nil {
+	wantKind(t, Each(ctx, c, MoveAccount{"b", "x"}, nil), mailbox.Cannot) // a store without shards
+	_, err = Do(ctx, c, ShardOf{"b"})
+	wantKind(t, err, mailbox.Cannot)
+	if _, err := Do(ctx, c, BackUp{Folder: filepath.Join(t.TempDir(), "copy"), Keep: 1}); err != nil {
 		t.Error(err)
 	}
 }
 
-func testDelivery(t *testing.T, c Control, d *delivered) {
+func testDelivery(t *testing.T, c *Service, d *delivered) {
 	if err := c.Deliver(t.Context(), "a+b@c", "d&e=f", strings.NewReader("Subject: x\n\ny\n")); err != nil {
 		t.Error(err)
 	}
@@ -227,7 +233,7 @@ func messages(texts ...string) iter.Seq2[transfer.Message, error] {
 
 var day = time.Date(2020, 1, 2, 3, 4, 5, 0, time.FixedZone("", 3600))
 
-func testMail(t *testing.T, c Control) {
+func testMail(t *testing.T, c *Service) {
 	ctx := t.Context()
 	_, err := c.Mail(ctx, "nobody")
 	wantKind(t, err, mailbox.NonExistent)
@@ -334,14 +340,14 @@ func TestCutOff(t *testing.T) {
 	c := dial(t, http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 		io.WriteString(w, `{"item":{"What":"x"}}`+"\n")
 	}))
-	if err := c.Check(t.Context(), mailstore.CheckOptions{}, func(mailstore.Finding) {}); !errors.Is(err, errCutOff) {
+	if err := Each(t.Context(), c.Service, CheckStore{}, func(mailstore.Finding) {}); !errors.Is(err, errCutOff) {
 		t.Error(err)
 	}
 	c = dial(t, http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 		w.WriteHeader(http.StatusBadGateway)
 		io.WriteString(w, "<html>")
 	}))
-	if _, err := c.Users(t.Context()); err == nil || !strings.Contains(err.Error(), "502") {
+	if _, err := Do(t.Context(), c.Service, ListUsers{}); err == nil || !strings.Contains(err.Error(), "502") {
 		t.Error(err)
 	}
 }

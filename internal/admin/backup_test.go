@@ -1,8 +1,6 @@
 package admin
 
 import (
-	"encoding/json"
-	"io"
 	"net/http"
 	"path/filepath"
 	"strings"
@@ -11,25 +9,14 @@ import (
 	"github.com/starling-mail/starling/mailbox"
 )
 
-// TestReleasedServer sends requests to a server that knows only those of the first released version.
-// It must get the older request for a backup. Other commands must say what to do.
-func TestReleasedServer(t *testing.T) {
+// TestUnknownRequest: if the running server does not know a request, the error says what to do.
+func TestUnknownRequest(t *testing.T) {
 	path := filepath.Join(t.TempDir(), "control.sock")
 	ln, err := Listen(path)
 	if err != nil {
 		t.Fatal(err)
 	}
-	var folder string
-	mux := http.NewServeMux()
-	mux.HandleFunc("POST /v1/backup", func(w http.ResponseWriter, r *http.Request) {
-		var in struct{ Folder string }
-		if err := json.NewDecoder(r.Body).Decode(&in); err != nil {
-			t.Error(err)
-		}
-		folder = in.Folder
-		io.WriteString(w, "{}")
-	})
-	srv := &http.Server{Handler: mux}
+	srv := &http.Server{Handler: http.NewServeMux()}
 	served := make(chan error, 1)
 	go func() { served <- srv.Serve(ln) }()
 	t.Cleanup(func() {
@@ -41,10 +28,7 @@ func TestReleasedServer(t *testing.T) {
 		t.Fatal(err)
 	}
 	defer c.Close()
-	if done, err := c.BackUp(t.Context(), "/backup", 7); err != nil || folder != "/backup" || done.Kept != 0 {
-		t.Errorf("backup to %q: %+v, %v", folder, done, err)
-	}
-	if _, err := c.Users(t.Context()); mailbox.KindOf(err) != mailbox.Cannot || !strings.Contains(err.Error(), "restart the server") {
+	if _, err := Do(t.Context(), c.Service, ListUsers{}); mailbox.KindOf(err) != mailbox.Cannot || !strings.Contains(err.Error(), "restart the server") {
 		t.Errorf("an unknown request: %v", err)
 	}
 }

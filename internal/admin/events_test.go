@@ -57,30 +57,30 @@ func TestEventGroups(t *testing.T) {
 				s.Store = shards{one, []mailstore.GroupSource{{Name: "x", Groups: one}, {Name: "y", Groups: two}}}
 				first, want = "x:1", []string{"x webhook:a", "y webhook:a", "y webhook:b"}
 			}
-			var e EventGroups = s
+			e := s
 			if c.remote {
-				e = dial(t, NewHandler(s))
+				e = dial(t, NewHandler(s)).Service
 			}
 			testGroups(t, e, want)
 			testDead(t, e, first, len(want))
-			wantKind(t, e.RemoveEventGroup(t.Context(), "webhook:a"), mailbox.InUse)
+			wantKind(t, change(t.Context(), e, RemoveEventGroup{"webhook:a"}), mailbox.InUse)
 			for _, store := range []mailstore.Store{one, two} {
 				g := store.GroupSources()[0]
 				if l, err := g.LeaseGroup(t.Context(), "webhook:a", "node", time.Hour); err != nil || g.ReleaseGroup(t.Context(), l) != nil {
 					t.Fatal(err)
 				}
 			}
-			if err := e.RemoveEventGroup(t.Context(), "webhook:a"); err != nil {
+			if err := change(t.Context(), e, RemoveEventGroup{"webhook:a"}); err != nil {
 				t.Error(err)
 			}
-			wantKind(t, e.RemoveEventGroup(t.Context(), "webhook:a"), mailbox.NonExistent)
+			wantKind(t, change(t.Context(), e, RemoveEventGroup{"webhook:a"}), mailbox.NonExistent)
 		})
 	}
 }
 
-func groupsOf(t *testing.T, e EventGroups) (names []string, list []EventGroup) {
+func groupsOf(t *testing.T, e *Service) (names []string, list []EventGroup) {
 	t.Helper()
-	if err := e.EventGroups(t.Context(), func(g EventGroup) {
+	if err := Each(t.Context(), e, ListEventGroups{}, func(g EventGroup) {
 		names, list = append(names, g.Shard+" "+g.Name), append(list, g)
 	}); err != nil {
 		t.Fatal(err)
@@ -88,7 +88,7 @@ func groupsOf(t *testing.T, e EventGroups) (names []string, list []EventGroup) {
 	return names, list
 }
 
-func testGroups(t *testing.T, e EventGroups, want []string) {
+func testGroups(t *testing.T, e *Service, want []string) {
 	ctx := t.Context()
 	names, list := groupsOf(t, e)
 	if !slices.Equal(names, want) {
@@ -98,7 +98,7 @@ func testGroups(t *testing.T, e EventGroups, want []string) {
 		t.Errorf("%+v", g)
 	}
 	yes := true
-	if err := e.ChangeEventGroup(ctx, "webhook:a", mailstore.GroupChange{Paused: &yes}); err != nil {
+	if err := change(ctx, e, ChangeEventGroup{Group: "webhook:a", Paused: &yes}); err != nil {
 		t.Fatal(err)
 	}
 	_, list = groupsOf(t, e)
@@ -108,17 +108,17 @@ func testGroups(t *testing.T, e EventGroups, want []string) {
 		}
 	}
 	no := false
-	if err := e.ChangeEventGroup(ctx, "webhook:a", mailstore.GroupChange{Paused: &no}); err != nil {
+	if err := change(ctx, e, ChangeEventGroup{Group: "webhook:a", Paused: &no}); err != nil {
 		t.Fatal(err)
 	}
-	wantKind(t, e.ChangeEventGroup(ctx, "webhook:z", mailstore.GroupChange{Paused: &yes}), mailbox.NonExistent)
+	wantKind(t, change(ctx, e, ChangeEventGroup{Group: "webhook:z", Paused: &yes}), mailbox.NonExistent)
 }
 
-func testDead(t *testing.T, e EventGroups, first string, total int) {
+func testDead(t *testing.T, e *Service, first string, total int) {
 	ctx := t.Context()
 	list := func(group string, limit int) (n int) {
 		t.Helper()
-		if err := e.DeadEvents(ctx, group, limit, func(DeadEvent) { n++ }); err != nil {
+		if err := Each(ctx, e, ListDead{group, limit}, func(DeadEvent) { n++ }); err != nil {
 			t.Error(err)
 		}
 		return n
@@ -129,32 +129,32 @@ func testDead(t *testing.T, e EventGroups, first string, total int) {
 	if n := list("", 1); n != 1 {
 		t.Errorf("%d dead letters, want 1", n)
 	}
-	wantKind(t, e.DeadEvents(ctx, "webhook:z", 1, func(DeadEvent) {}), mailbox.NonExistent)
-	d, err := e.DeadEvent(ctx, first)
+	wantKind(t, Each(ctx, e, ListDead{"webhook:z", 1}, func(DeadEvent) {}), mailbox.NonExistent)
+	d, err := Do(ctx, e, GetDead{first})
 	if err != nil || d.ID != first || d.Group != "webhook:a" || d.Attempts != 8 || d.Error != "no" || d.Due || d.Event.User != "ada" || d.Event.Kind != "account.credentials" {
 		t.Errorf("%+v %v", d, err)
 	}
 	for _, id := range []string{"99", "0", "-1", "x", "", "z:1", first + "0", strings.Repeat("9", 30)} {
-		_, err := e.DeadEvent(ctx, id+" ")
+		_, err := Do(ctx, e, GetDead{id + " "})
 		wantKind(t, err, mailbox.NonExistent)
 	}
-	if n, err := e.RedeliverDead(ctx, DeadChoice{ID: first}); n != 1 || err != nil {
+	if n, err := Do(ctx, e, RedeliverDead{DeadChoice{ID: first}}); n != 1 || err != nil {
 		t.Error(n, err)
 	}
-	if d, err := e.DeadEvent(ctx, first); err != nil || !d.Due {
+	if d, err := Do(ctx, e, GetDead{first}); err != nil || !d.Due {
 		t.Errorf("%+v %v", d, err)
 	}
-	if n, err := e.RedeliverDead(ctx, DeadChoice{}); n != total || err != nil {
+	if n, err := Do(ctx, e, RedeliverDead{DeadChoice{}}); n != total || err != nil {
 		t.Error(n, err)
 	}
-	if n, err := e.RemoveDead(ctx, DeadChoice{ID: first}); n != 1 || err != nil {
+	if n, err := Do(ctx, e, RemoveDead{DeadChoice{ID: first}}); n != 1 || err != nil {
 		t.Error(n, err)
 	}
-	_, err = e.RemoveDead(ctx, DeadChoice{ID: first})
+	_, err = Do(ctx, e, RemoveDead{DeadChoice{ID: first}})
 	wantKind(t, err, mailbox.NonExistent)
-	_, err = e.RemoveDead(ctx, DeadChoice{Group: "webhook:z"})
+	_, err = Do(ctx, e, RemoveDead{DeadChoice{Group: "webhook:z"}})
 	wantKind(t, err, mailbox.NonExistent)
-	if n, err := e.RemoveDead(ctx, DeadChoice{Group: "webhook:a"}); n != max(0, total-2) || err != nil {
+	if n, err := Do(ctx, e, RemoveDead{DeadChoice{Group: "webhook:a"}}); n != max(0, total-2) || err != nil {
 		t.Error(n, err)
 	}
 }
@@ -173,10 +173,10 @@ func TestEventGroupsFail(t *testing.T) {
 	leave(t, one, "webhook:a", "ada")
 	s := &Service{Store: shards{one, []mailstore.GroupSource{{Name: "down", Groups: ailing{}}, {Name: "up", Groups: one}}}}
 	seen := 0
-	err := dial(t, NewHandler(s)).EventGroups(t.Context(), func(EventGroup) { seen++ })
+	err := Each(t.Context(), dial(t, NewHandler(s)).Service, ListEventGroups{}, func(EventGroup) { seen++ })
 	if seen != 1 || mailbox.KindOf(err) != mailbox.Unavailable || !strings.Contains(err.Error(), "shard down") {
 		t.Errorf("%d groups, %v", seen, err)
 	}
 	s = &Service{Store: shards{}}
-	wantKind(t, s.EventGroups(t.Context(), nil), mailbox.Cannot)
+	wantKind(t, Each(t.Context(), s, ListEventGroups{}, nil), mailbox.Cannot)
 }

@@ -14,10 +14,10 @@ import (
 // through a Service and through its Client. The third message must stay the same.
 func TestMailSync(t *testing.T) {
 	s := newService(t)
-	for name, c := range map[string]Control{"service": s, "client": dial(t, NewHandler(s))} {
+	for name, c := range map[string]*Service{"service": s, "client": dial(t, NewHandler(s)).Service} {
 		t.Run(name, func(t *testing.T) {
 			ctx := t.Context()
-			if _, err := c.AddUser(ctx, NewUser{Name: name}); err != nil {
+			if _, err := Do(ctx, c, NewUser{Name: name}); err != nil {
 				t.Fatal(err)
 			}
 			m, err := c.Mail(ctx, name)

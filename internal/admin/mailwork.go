@@ -2,6 +2,7 @@ package admin
 
 import (
 	"context"
+	"io"
 	"slices"
 	"strings"
 	"time"
@@ -214,3 +215,22 @@ func (w MailWork) command() string {
 // A MailQuery returns the messages of a mailbox that match a query. If it cannot read some
 // messages, it returns the matches among the others together with an error.
 type MailQuery func(ctx context.Context, box mailstore.Info) (imap.UIDSet, error)
+
+// MailWorks finds and changes messages. Service implements it.
+type MailWorks interface {
+	WorkOnMail(ctx context.Context, w MailWork, report func(MailReport)) error
+}
+
+// WorkOnMail implements MailWorks.
+func (s *Service) WorkOnMail(ctx context.Context, w MailWork, report func(MailReport)) error {
+	return Each(ctx, s, w, report)
+}
+
+// Message opens a message in the mailbox with the BoxID of a MailReport.
+func (s *Service) Message(ctx context.Context, boxID string, uid imap.UID) (io.ReadCloser, error) {
+	id, err := mailbox.ParseID(boxID)
+	if err != nil {
+		return nil, err
+	}
+	return (&mail{s: s}).Body(ctx, id, uid)
+}

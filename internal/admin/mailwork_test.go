@@ -18,8 +18,8 @@ import (
 	"github.com/starling-mail/starling/mailbox"
 )
 
-// newMailWorker returns a MailWorker for a store with this number of users.
-func newMailWorker(tb testing.TB, users int) *MailWorker {
+// newMailWorker returns a Service for a store with this number of users.
+func newMailWorker(tb testing.TB, users int) *Service {
 	tb.Helper()
 	store, err := sqlite.Open(tb.Context(), sqlite.Options{Dir: tb.TempDir()})
 	if err != nil {
@@ -32,7 +32,7 @@ func newMailWorker(tb testing.TB, users int) *MailWorker {
 		}
 	}
 	finder := imapserver.Finder{Store: store, Index: search.NewSearcher(store, nil, zerolog.Nop())}
-	return &MailWorker{Service: &Service{Store: store}, Parse: func(keys string, _ mailstore.Store) (MailQuery, error) {
+	return &Service{Store: store, ParseKeys: func(keys string, _ mailstore.Store) (MailQuery, error) {
 		q, err := finder.Parse(keys)
 		if err != nil {
 			return nil, err
@@ -42,9 +42,9 @@ func newMailWorker(tb testing.TB, users int) *MailWorker {
 }
 
 // deliver appends a message for each subject to the INBOX of each user.
-func (m *MailWorker) deliver(tb testing.TB, subjects ...string) {
+func (m *Service) deliver(tb testing.TB, subjects ...string) {
 	tb.Helper()
-	store := m.Service.Store
+	store := m.Store
 	var mails []mailstore.Incoming
 	for _, subject := range subjects {
 		text := "From: Ann <ann@example.org>\r\nSubject: " + subject + "\r\n\r\n" + strings.Repeat("Some words of a usual message.\r\n", 30)
@@ -75,12 +75,12 @@ func (m *MailWorker) deliver(tb testing.TB, subjects ...string) {
 func TestMailWorkFailures(t *testing.T) {
 	m := newMailWorker(t, 30)
 	m.deliver(t, "one", "two", "three")
-	users, err := m.Service.Store.UserList(t.Context())
+	users, err := m.Store.UserList(t.Context())
 	if err != nil {
 		t.Fatal(err)
 	}
 	broken, partly := users[5].Account, users[6].Account
-	m.Parse = func(string, mailstore.Store) (MailQuery, error) {
+	m.ParseKeys = func(string, mailstore.Store) (MailQuery, error) {
 		return func(_ context.Context, box mailstore.Info) (imap.UIDSet, error) {
 			switch box.Account {
 			case broken:
@@ -144,7 +144,7 @@ func TestWithdraw(t *testing.T) {
 		if err != nil {
 			t.Fatal(err)
 		}
-		m := &MailWorker{Service: &Service{Store: store}, Parse: func(string, mailstore.Store) (MailQuery, error) {
+		m := &Service{Store: store, ParseKeys: func(string, mailstore.Store) (MailQuery, error) {
 			return func(context.Context, mailstore.Info) (imap.UIDSet, error) { return imap.UIDSetNum(1, 2), nil }, nil
 		}}
 		m.deliver(t, "one", "two")

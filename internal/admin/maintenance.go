@@ -38,7 +38,7 @@ func (o StoreFormat) do(ctx context.Context, s *Service) (int, error) {
 }
 
 // BackUp adds a backup to a directory on the server's machine, see mailstore.Backuper. The directory is
-// given by an absolute path. A running server of the first released version knows only CopyStore.
+// given by an absolute path.
 type BackUp struct {
 	Folder string `json:"folder" log:"name"`
 	Keep   int    `json:"keep"`
@@ -49,22 +49,6 @@ func (o BackUp) do(ctx context.Context, s *Service) (mailstore.Backup, error) {
 		return mailstore.Backup{}, err
 	}
 	return s.Store.BackUp(ctx, o.Folder, o.Keep)
-}
-
-// CopyStore copies the whole store into an empty directory on the server's machine.
-type CopyStore struct {
-	Folder string `json:"folder"`
-}
-
-func (o CopyStore) do(ctx context.Context, s *Service) (None, error) {
-	b, ok := s.Store.(optional.FolderBackuper)
-	if !ok {
-		return None{}, &mailbox.Error{Kind: mailbox.Cannot, Op: "back up", Text: "back up this kind of store with its own tools"}
-	}
-	if err := checkFolder("back up", o.Folder); err != nil {
-		return None{}, err
-	}
-	return None{}, b.Backup(ctx, o.Folder)
 }
 
 // BackupChecked records for the metrics whether the backups in a directory are damaged.

@@ -35,7 +35,7 @@ func TestOffers(t *testing.T) {
 		t.Helper()
 		offers, err := Do(ctx, s, ListOffers{"bob@b.example"})
 		must(err)
-		rights, err := s.Rights(ctx, "alice@a.example")
+		rights, err := Do(ctx, s, ListRights{"alice@a.example"})
 		must(err)
 		if got := fmt.Sprint(offers, rights); got != want {
 			t.Errorf("offers and rights are %s, want %s", got, want)
@@ -51,21 +51,21 @@ func TestOffers(t *testing.T) {
 	answer(true)
 	check("[{alice@a.example shown}] [{INBOX bob@b.example r} {INBOX zoe@b.example r}]")
 	answer(false)
-	must(s.ChangeRights(ctx, "alice@a.example", RightsChange{Mailbox: "INBOX", Who: "zoe@b.example", Remove: mailbox.AllRights.String()}))
+	must(change(ctx, s, ChangeRights{"alice@a.example", RightsChange{Mailbox: "INBOX", Who: "zoe@b.example", Remove: mailbox.AllRights.String()}}))
 	check("[{alice@a.example declined}] [{INBOX bob@b.example r}]")
 
 	// After a share by an administrator, Bob need not answer.
-	must(s.ChangeRights(ctx, "alice@a.example", RightsChange{Mailbox: "INBOX", Who: "bob@b.example", Remove: mailbox.AllRights.String()}))
+	must(change(ctx, s, ChangeRights{"alice@a.example", RightsChange{Mailbox: "INBOX", Who: "bob@b.example", Remove: mailbox.AllRights.String()}}))
 	check("[] []")
 	must(store.ChangeRights(ctx, mailbox.RightsChange{Mailbox: mailbox.ID(accounts[0]), Owner: accounts[0], To: mailbox.Grantee{User: accounts[1]}, Remove: mailbox.Declined}))
 	offer(mailbox.Grantee{User: accounts[1]})
 	check("[{alice@a.example waiting}] [{INBOX bob@b.example r}]")
-	must(s.ChangeRights(ctx, "alice@a.example", RightsChange{Mailbox: "INBOX", Who: "bob@b.example", Add: "w"}))
+	must(change(ctx, s, ChangeRights{"alice@a.example", RightsChange{Mailbox: "INBOX", Who: "bob@b.example", Add: "w"}}))
 	check("[{alice@a.example shown}] [{INBOX bob@b.example rw}]")
 
 	for _, err := range []error{
 		change(ctx, s, AnswerOffer{"bob@b.example", OfferAnswer{Owner: "nobody@a.example"}}),
-		s.ChangeRights(ctx, "alice@a.example", RightsChange{Mailbox: "INBOX", Who: "nobody@b.example", Remove: "r"}),
+		change(ctx, s, ChangeRights{"alice@a.example", RightsChange{Mailbox: "INBOX", Who: "nobody@b.example", Remove: "r"}}),
 	} {
 		if mailbox.KindOf(err) != mailbox.NonExistent {
 			t.Errorf("the error for a wrong name is %v", err)

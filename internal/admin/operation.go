@@ -256,3 +256,9 @@ var (
 	_ commandNamer = RenameDomain{}
 	_ commandNamer = SetDisabled{}
 )
+
+// change carries out an operation without an answer.
+func change(ctx context.Context, s *Service, o Operation[None]) error {
+	_, err := Do(ctx, s, o)
+	return err
+}

@@ -4,8 +4,8 @@ package admin
 // log, and the type of the operation. A new operation needs a row here, and a type with the method
 // do or each.
 //
-// Programs and servers of released versions know these requests. So routes, fields and answers must
-// stay.
+// Programs and servers of the previous release know these requests. So change a route, a field or an
+// answer over two releases.
 var operations = []handler{
 	answers[ListUsers]("GET /v1/users", ""),
 	answers[NewUser]("POST /v1/users", "user add"),
@@ -63,7 +63,6 @@ var operations = []handler{
 	answers[Erase]("POST /v1/erase", ""), // a part of other commands
 	answers[ResumeCleanup]("POST /v1/cleanup/resume", "resume-cleanup"),
 	answers[StoreFormat]("POST /v1/format", "store-format"),
-	answers[CopyStore]("POST /v1/backup", "backup"),
 	answers[BackUp]("POST /v1/backups", "backup"),
 	answers[BackupChecked]("POST /v1/backups/checked", "backup verify"),
 	lists[MoveAccount]("POST /v1/users/{user}/move", "account move"),

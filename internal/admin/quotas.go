@@ -31,7 +31,7 @@ func (o GetQuota) do(ctx context.Context, s *Service) (mailbox.Quota, error) {
 type SetQuota struct {
 	User   string               `json:"-"`
 	Limits *mailbox.QuotaLimits `json:"limits"` // nil: the default limits apply to the user
-	// Changes, if set, counts instead of Limits, which is then only for servers of earlier versions.
+	// Changes, if set, counts instead of Limits.
 	// Its limits may be KeepLimit, so that two changes at the same time do not undo each other.
 	Changes *mailbox.QuotaLimits `json:"changes,omitempty"`
 }

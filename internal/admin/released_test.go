@@ -11,8 +11,8 @@ import (
 	"testing"
 )
 
-// TestReleasedRequests checks that the control socket still knows the requests of the released
-// versions: after an upgrade or on the way back, the running server and the program may differ.
+// TestReleasedRequests checks that the control socket still knows the requests that the previous release
+// sends: after an upgrade or on the way back, the running server and the program may differ.
 func TestReleasedRequests(t *testing.T) {
 	released, err := os.ReadFile("testdata/released.txt")
 	if err != nil {

@@ -49,7 +49,7 @@ func TestRestoreUserFromDamagedBackup(t *testing.T) {
 
 	s := newService(t)
 	s.OpenBackup = func(context.Context, string, time.Time) (mailstore.Store, error) { return damagedBackup{backup}, nil }
-	_, err = s.RestoreUserFrom(ctx, "/backup", time.Time{}, "ada", "")
+	_, err = Do(ctx, s, RestoreUserFrom{"/backup", time.Time{}, "ada", ""})
 	if mailbox.KindOf(err) != mailbox.Corrupt || !strings.Contains(err.Error(), `mailbox "INBOX", UID 2`) {
 		t.Errorf("restore: %v", err)
 	}

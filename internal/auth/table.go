@@ -12,10 +12,4 @@ type table[K comparable, V any] struct {
 func newTable[K comparable, V any](size int) *table[K, V] { return &table[K, V]{max: int64(size)} }
 
 // at returns the value of k, and adds a zero value if there is none.
-func (t *table[K, V]) at(k K) *V {
-	v := t.At(k, 1)
-	if t.Size() > t.max {
-		t.RemoveOldest()
-	}
-	return v
-}
+func (t *table[K, V]) at(k K) *V { return t.Limited(k, t.max) }

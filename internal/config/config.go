@@ -124,56 +124,5 @@ func Default() *Config {
 	return &c
 }
 
-// DefaultACME returns Default().ACME.
-//
-// Deprecated: Use Default().ACME.
-func DefaultACME() ACME { return Default().ACME }
-
-// DefaultAuthSource returns an AuthSource with the default values.
-func DefaultAuthSource() AuthSource { return defaults[AuthSource]() }
-
-// DefaultAutoconfig returns Default().Autoconfig.
-//
-// Deprecated: Use Default().Autoconfig.
-func DefaultAutoconfig() Autoconfig { return Default().Autoconfig }
-
-// DefaultConsole returns Default().Console.
-//
-// Deprecated: Use Default().Console.
-func DefaultConsole() Console { return Default().Console }
-
-// DefaultEvents returns Default().Events.
-//
-// Deprecated: Use Default().Events.
-func DefaultEvents() Events { return Default().Events }
-
-// DefaultOAuth returns Default().Auth.OAuth.
-//
-// Deprecated: Use Default().Auth.OAuth.
-func DefaultOAuth() OAuth { return Default().Auth.OAuth }
-
-// DefaultOpenSearch returns Default().Search.OpenSearch.
-//
-// Deprecated: Use Default().Search.OpenSearch.
-func DefaultOpenSearch() OpenSearch { return Default().Search.OpenSearch }
-
-// DefaultSASL returns Default().SASL.
-//
-// Deprecated: Use Default().SASL.
-func DefaultSASL() SASL { return Default().SASL }
-
-// DefaultSearch returns Default().Search.
-//
-// Deprecated: Use Default().Search.
-func DefaultSearch() Search { return Default().Search }
-
-// DefaultSharing returns Default().Sharing.
-//
-// Deprecated: Use Default().Sharing.
-func DefaultSharing() Sharing { return Default().Sharing }
-
 // DefaultUpstream returns an Upstream with the default values.
 func DefaultUpstream() Upstream { return defaults[Upstream]() }
-
-// DefaultWebhook returns a Webhook with the default values.
-func DefaultWebhook() Webhook { return defaults[Webhook]() }

@@ -60,13 +60,6 @@ func below(folder, path string) string {
 	return filepath.Join(folder, path)
 }
 
-// Diff returns the keys whose values differ: those that a running server can change, and those that
-// need a restart.
-func Diff(old, new *Config) (reload, restart []string) {
-	_, reload, restart = Reload(old, new)
-	return reload, restart
-}
-
 // Reload returns the configuration of a running server after a change: it has the new values of all
 // keys that need no restart. The keys whose values differ are returned as by Diff.
 func Reload(old, new *Config) (merged Config, reload, restart []string) {

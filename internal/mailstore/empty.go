@@ -14,7 +14,7 @@ import (
 type Defaults struct{}
 
 // Traits returns the traits of a usual account.
-func (Defaults) Traits(mailbox.AccountID) Traits { return Traits{} }
+func (Defaults) Traits(mailbox.AccountID, mailbox.Credential) Traits { return Traits{} }
 
 // EndLogin does nothing.
 func (Defaults) EndLogin(mailbox.AccountID) {}

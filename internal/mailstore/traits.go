@@ -56,12 +56,8 @@ const Rev2 = UIDPlus | Moving | Binary | Sizes
 
 // Traits describe how an account differs from a usual account, whose Traits are zero.
 type Traits struct {
-	Lacks    Ability
-	Relay    Relay    // nil: Page and Body return all data of a message
-	Searcher Searcher // nil: SEARCH reads the messages itself
-	Receiver Receiver // nil: the Store receives messages to be appended
-	Remote   Remote   // nil: the mail is in the Store
-	Passer   Passer   // nil: there is no server that could run commands itself
+	Lacks   Ability
+	Backend Backend // nil: the mail is in the built-in store
 	// Namespaces is the answer to the command NAMESPACE (RFC 9051 §6.3.10). Nil: all mailboxes
 	// belong to the account, with any names. The value must not be modified.
 	Namespaces *imap.NamespaceData
@@ -72,20 +68,12 @@ type Traits struct {
 	// AppendLimit is the size of the largest message that the server of the account accepts, in
 	// octets. 0: unknown, or the account has no other server.
 	AppendLimit int64
-	// Late means that trackers may learn the effect of a command only after the command has ended.
-	// The method of Messages for this command then returns a nil Change, or a Change with ModSeq 0
-	// that has at most the expunged messages. So callers do not know which messages have \Deleted. They
-	// pass all UIDs to Messages.Expunge in one call, even if there are many: for EXPUNGE, 1:4294967295.
-	Late bool
-	// DeletedUncounted means that Info.Counts has no Deleted and DeletedSize. Callers compute both
-	// from the flags and sizes of the messages.
-	DeletedUncounted bool
 	// NoUTF8 means that clients are not offered UTF8=ACCEPT (RFC 6855), and cannot enable it.
 	// The extension changes the spelling of names, by which Thunderbird identifies its folders.
 	NoUTF8 bool
 }
 
-// A Receiver replaces Messages.Receive for some accounts.
+// A Receiver has the method Receive of Messages.
 type Receiver interface {
 	Receive(ctx context.Context, r io.Reader, limit int64) (Draft, error)
 }
@@ -93,11 +81,29 @@ type Receiver interface {
 // A Distinguisher tells how accounts differ.
 type Distinguisher interface {
 	// Traits returns the traits of an account. They stay the same while any user is logged in to
-	// it.
-	Traits(account mailbox.AccountID) Traits
+	// it. Their Backend is bound to the credential, which may be nil if the caller does not use it.
+	Traits(account mailbox.AccountID, credential mailbox.Credential) Traits
 }
 
 // OnUpstream reports whether the account's mail is on another server.
 func (t Traits) OnUpstream() bool {
-	return t.Relay != nil
+	return t.Backend != nil
+}
+
+// Logins are counted by a store that keeps data of an account while users are logged in to it, such
+// as the credentials for a backend.
+type Logins interface {
+	// EndLogin tells the store that one login to the account has ended. The server calls it once
+	// for each successful login, when the connection closes, for every kind of account. EndLogin
+	// does not wait.
+	EndLogin(account mailbox.AccountID)
+}
+
+// Watched are the mailboxes whose changes a store learns only while somebody watches them.
+type Watched interface {
+	// Watch starts to watch a mailbox on this node. The caller must call the returned function
+	// exactly once, to end the watching. Watch does not wait. The store publishes all later
+	// changes, possibly with a delay. To see earlier changes, read the mailbox after calling Watch.
+	// The result is nil if the store publishes the changes of this mailbox in any case.
+	Watch(box mailbox.ID) (stop func())
 }

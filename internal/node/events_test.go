@@ -56,7 +56,7 @@ users = ["ada"]
 			t.Fatal(err)
 		}
 		defer n.upstreams.Watch(box.ID)()
-		d, err := n.store.Traits(u.Account).Receiver.Receive(ctx, strings.NewReader("Subject: x\r\n\r\n"), 100)
+		d, err := n.store.Traits(u.Account, u.Credential).Backend.Receive(ctx, strings.NewReader("Subject: x\r\n\r\n"), 100)
 		if err != nil {
 			t.Fatal(err)
 		}

@@ -64,7 +64,6 @@ type serverStore interface {
 var (
 	_ databaseStore                            = (*sqlite.Store)(nil)
 	_ damagedLogLister                         = (*sqlite.Store)(nil)
-	_ optional.FolderBackuper                  = (*sqlite.Store)(nil)
 	_ optional.OmissionLister                  = (*sqlite.BackupStore)(nil)
 	_ serverStore                              = (*postgres.Store)(nil)
 	_ serverStore                              = (*sharded.Store)(nil)

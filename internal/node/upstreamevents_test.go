@@ -74,7 +74,7 @@ func TestUpstreamEvents(t *testing.T) {
 		inbox = box.ID
 		defer n.upstreams.Watch(inbox)()
 		await(source, l, false) // the first Change only reports the current state of the mailbox
-		d, err := n.store.Traits(u.Account).Receiver.Receive(ctx, strings.NewReader("Subject: x\r\n\r\n"), 100)
+		d, err := n.store.Traits(u.Account, u.Credential).Backend.Receive(ctx, strings.NewReader("Subject: x\r\n\r\n"), 100)
 		if err != nil {
 			t.Fatal(err)
 		}

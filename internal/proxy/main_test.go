@@ -70,14 +70,11 @@ func names(t *testing.T) *auth.Normalizer {
 func passwdFile(t *testing.T, lines string) source.Backend {
 	path := filepath.Join(t.TempDir(), "users")
 	must(t, os.WriteFile(path, []byte(strings.ReplaceAll(lines, " | ", "::::::")), 0o600))
-	return source.NewPasswdFile(source.PasswdFileOptions{Path: path, Names: names(t), Read: func(r io.Reader) (users []auth.ListedUser, err error) {
-		list, err := userlist.Read(r, userlist.Options{Source: true})
-		must(t, err)
-		for _, u := range list.Users {
-			users = append(users, u.ListedUser)
-		}
-		return users, nil
-	}})
+	scan := func(r io.Reader, visit func(auth.ListedUser)) error {
+		must(t, userlist.Scan(r, userlist.Options{Source: true}, visit))
+		return nil
+	}
+	return source.NewPasswdFile(source.PasswdFileOptions{Path: path, Names: names(t), Scan: scan})
 }
 
 // route returns the route of a login, which is held until the end of the test.

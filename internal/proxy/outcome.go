@@ -175,14 +175,14 @@ func isServerError(err error) bool {
 		return false
 	}
 	switch imapclient.ReasonOf(err) {
-	case imapclient.TooManyConnections, imapclient.Throttled, imapclient.Locked, imapclient.Outdated:
+	case refusal.TooManyConnections, refusal.Throttled, refusal.Locked, refusal.Outdated:
 		return false
 	}
 	switch imapclient.CodeOf(err) {
 	case imap.ResponseCodeUnavailable, imap.ResponseCodeServerBug:
 		return true
 	case "":
-		return imapclient.ReasonOf(err) == imapclient.Temporary
+		return imapclient.ReasonOf(err) == refusal.Temporary
 	}
 	return false
 }

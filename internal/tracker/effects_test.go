@@ -242,9 +242,9 @@ func TestOwnerReadsMail(t *testing.T) {
 func TestOldNamesOfSuppress(t *testing.T) {
 	inScene(t, func(s *scene) {
 		m := s.flag(imap.FlagSeen, 1).ModSeq
-		s.v.Own(m)
+		s.v.Suppress(m)
 		s.want("news after Own", s.v.HasNews(), false)
-		s.v.Disown(m)
+		s.v.TellAgain(m)
 		s.want("news after Disown", s.v.HasNews(), true)
 	})
 }

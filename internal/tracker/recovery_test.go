@@ -186,6 +186,7 @@ var _ mailstore.Watched = (*countingStore)(nil)
 // TestNothingIsLeft: however a tracker ends, it stops listening to the bus and watching the store.
 func TestNothingIsLeft(t *testing.T) {
 	reopen := func(s *scene, r Remote) {
+		r.Reader = s.set.Store
 		v, err := s.set.OpenRemote(s.Context(), s.store.box, discard{}, r)
 		s.must(err)
 		v.Close()
@@ -195,13 +196,6 @@ func TestNothingIsLeft(t *testing.T) {
 			s.delete()
 			reopen(s, Remote{})
 			s.want("listeners", s.bus.Stats().Listeners, int64(1))
-		},
-		"the mailbox gets another owner": func(s *scene) {
-			reopen(s, Remote{Owner: 7})
-			s.want("the old View", mailbox.KindOf(s.flush().Gone), mailbox.NonExistent)
-			s.want("notifications", s.c.n.Load(), int64(1))
-			reopen(s, Remote{Owner: 7})
-			s.want("loads", s.set.Stats().Loads, uint64(2))
 		},
 		"the store has lost changes": func(s *scene) {
 			s.store.rewind()

@@ -125,6 +125,11 @@ var errNotYet = &mailbox.Error{
 // ignored. One caller at a time reads the store, and the other callers wait until this read has
 // ended.
 func (t *tracker) reach(ctx context.Context, line uint64, m mailbox.ModSeq) error {
+	return t.reachBy(ctx, t.set.Store, line, m)
+}
+
+// reachBy is reach with another reader of the store.
+func (t *tracker) reachBy(ctx context.Context, reader mailstore.ChangeReader, line uint64, m mailbox.ModSeq) error {
 	t.mu.Lock()
 	since := t.readsBegun
 	t.mu.Unlock()
@@ -160,7 +165,7 @@ func (t *tracker) reach(ctx context.Context, line uint64, m mailbox.ModSeq) erro
 		t.readsBegun++
 		t.mu.Unlock()
 
-		err := t.readStore(ctx)
+		err := t.readStore(ctx, reader)
 		t.mu.Lock()
 		close(t.reading)
 		t.reading = nil
@@ -175,7 +180,7 @@ func (t *tracker) reach(ctx context.Context, line uint64, m mailbox.ModSeq) erro
 }
 
 // readStore brings the tracker to the store's current state.
-func (t *tracker) readStore(ctx context.Context) error {
+func (t *tracker) readStore(ctx context.Context, reader mailstore.ChangeReader) error {
 	t.mu.Lock()
 	have := t.modseq
 	heard := t.heard
@@ -187,7 +192,7 @@ func (t *tracker) readStore(ctx context.Context) error {
 
 	if changes {
 		t.set.counters.repairs.Add(1)
-		c, ok, err := t.set.Store.ChangesSince(ctx, t.box, have)
+		c, ok, err := reader.ChangesSince(ctx, t.box, have)
 		if err != nil {
 			return t.readFailed(err, false)
 		}
@@ -195,7 +200,7 @@ func (t *tracker) readStore(ctx context.Context) error {
 			return nil
 		}
 	}
-	s, err := t.set.Store.Snapshot(ctx, t.box)
+	s, err := reader.Snapshot(ctx, t.box)
 	if err != nil {
 		return t.readFailed(err, true)
 	}

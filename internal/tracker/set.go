@@ -30,8 +30,7 @@ const DefaultCompareRate = defaults.TrackerCompareRate
 // A Source is the part of mailstore.Store that trackers use. The methods are documented there.
 // Trackers also use mailstore.Watched, if the Source implements it.
 type Source interface {
-	Snapshot(ctx context.Context, box mailbox.ID) (*mailstore.Snapshot, error)
-	ChangesSince(ctx context.Context, box mailbox.ID, since mailbox.ModSeq) (*mailbox.Change, bool, error)
+	mailstore.ChangeReader
 	ClaimRecent(ctx context.Context, box mailbox.ID, upTo imap.UID) (imap.UID, error)
 	Page(ctx context.Context, box mailbox.ID, uids imap.UIDSet, fields mailstore.Fields, limit int, p *mailstore.Page) error
 }
@@ -103,47 +102,40 @@ func (s *Set) Close() {
 	}
 }
 
-// Open returns a View of a mailbox for w. The caller must close the View. The View misses no change
+// OpenAs returns a View of a mailbox for w. The caller must close the View. The View misses no change
 // committed from now on (promise P3 in docs/internals/architecture.md): the tracker listens before
 // it loads the mailbox, and reads the changes once more when all nodes know that it listens. Errors
 // come from the store: kind NonExistent if there is no such mailbox.
-func (s *Set) Open(ctx context.Context, box mailbox.ID, w Watcher) (*View, error) {
-	return s.OpenAs(ctx, box, mailbox.AccountID{}, w)
-}
-
-// OpenAs is Open for a guest: a user who does not own the mailbox, but may have a private \Seen in
-// it (mailstore.PrivateSeen). A zero guest means the owner.
+//
+// A guest is a user who does not own the mailbox, but may have a private \Seen in it
+// (mailstore.PrivateSeen). A zero guest means the owner.
 func (s *Set) OpenAs(ctx context.Context, box mailbox.ID, guest mailbox.AccountID, w Watcher) (*View, error) {
-	return s.open(ctx, box, guest, w, Remote{})
-}
-
-// OpenNow is Open for a mailbox on another server. It always asks the server for the latest changes.
-func (s *Set) OpenNow(ctx context.Context, box mailbox.ID, w Watcher) (*View, error) {
-	return s.OpenRemote(ctx, box, w, Remote{Latest: true})
+	return s.open(ctx, box, guest, w, nil)
 }
 
 // Remote describes how to open a mailbox on another server.
 type Remote struct {
-	Latest bool   // always ask the server for the latest changes
-	Owner  uint64 // see mailstore.Owned; the Views and data of another owner are discarded
-	// NoUnseen says that the caller does not use Selected.FirstUnseen, so no flags are read for it.
-	NoUnseen bool
+	Latest bool // always ask the server for the latest changes
+	// Reader takes the place of the store while the mailbox is being opened. It is the client's SELECT.
+	Reader mailstore.ChangeReader
 }
 
-// OpenRemote is Open for a mailbox on another server.
+// OpenRemote is OpenAs for a mailbox on another server. It reads no flags for Selected.FirstUnseen, which the
+// server tells.
 func (s *Set) OpenRemote(ctx context.Context, box mailbox.ID, w Watcher, r Remote) (*View, error) {
-	return s.open(ctx, box, mailbox.AccountID{}, w, r)
+	return s.open(ctx, box, mailbox.AccountID{}, w, &r)
 }
 
-func (s *Set) open(ctx context.Context, box mailbox.ID, guest mailbox.AccountID, w Watcher, r Remote) (*View, error) {
+// open opens a mailbox. remote is nil for the built-in store.
+func (s *Set) open(ctx context.Context, box mailbox.ID, guest mailbox.AccountID, w Watcher, remote *Remote) (*View, error) {
+	var reader mailstore.ChangeReader = s.Store
+	if remote != nil {
+		reader = remote.Reader
+	}
 	for {
-		t, err := s.acquire(box, r.Owner)
+		t, err := s.acquire(box)
 		if err != nil {
 			return nil, err
-		}
-		if t.owner != r.Owner {
-			t.mu.Lock()
-			t.unlockAndNotify(t.end(mailbox.NonExistent, "mailbox has another owner"))
 		}
 		if t.ended() != nil {
 			// This tracker belongs to a mailbox that was deleted or renumbered. A new tracker gets
@@ -152,14 +144,14 @@ func (s *Set) open(ctx context.Context, box mailbox.ID, guest mailbox.AccountID,
 			s.release(t)
 			continue
 		}
-		if r.Latest {
+		if remote != nil && remote.Latest {
 			t.markStale()
 		}
 		announced := t.announcement()
 		remembered, _ := t.knowledge()
-		err = t.reach(ctx, 0, 0)
+		err = t.reachBy(ctx, reader, 0, 0)
 		if _, doubted := t.knowledge(); doubted && err == nil {
-			err = t.reach(ctx, 0, 0) // a second Snapshot decides
+			err = t.reachBy(ctx, reader, 0, 0) // a second Snapshot decides
 		}
 		if err != nil {
 			s.release(t)
@@ -168,7 +160,7 @@ func (s *Set) open(ctx context.Context, box mailbox.ID, guest mailbox.AccountID,
 			}
 			return nil, err
 		}
-		if !r.NoUnseen {
+		if remote == nil {
 			t.findUnseen(ctx)
 		}
 		v := t.attach(w, guest)
@@ -178,7 +170,7 @@ func (s *Set) open(ctx context.Context, box mailbox.ID, guest mailbox.AccountID,
 }
 
 // acquire returns the tracker of a mailbox and increments its number of users.
-func (s *Set) acquire(box mailbox.ID, owner uint64) (*tracker, error) {
+func (s *Set) acquire(box mailbox.ID) (*tracker, error) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	if s.trackers == nil {
@@ -187,7 +179,6 @@ func (s *Set) acquire(box mailbox.ID, owner uint64) (*tracker, error) {
 	t := s.trackers[box]
 	if t == nil {
 		t = newTracker(s, box)
-		t.owner = owner
 		s.trackers[box] = t
 	}
 	t.users++

@@ -26,7 +26,6 @@ const maxEarly = 32
 type tracker struct {
 	set          *Set
 	box          mailbox.ID
-	owner        uint64 // see Remote
 	listener     eventbus.Listener
 	registration *eventbus.Registration
 

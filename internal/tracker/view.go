@@ -358,10 +358,6 @@ func (v *View) BeginStore() {
 	v.storing = true
 }
 
-// Suppress keeps Flush from telling the flags of the Change with ModSeq m. It is for a Change whose
-// flags the client knows from its own command, such as STORE with .SILENT (RFC 9051 §6.4.6).
-func (v *View) Suppress(m mailbox.ModSeq) { v.suppress(modSeqRange{prev: m - 1, last: m}) }
-
 // SuppressChange is Suppress for a Change that may combine several transactions. Cyrus makes one
 // for each message of a STORE.
 func (v *View) SuppressChange(c *mailbox.Change) {
@@ -447,13 +443,3 @@ func (v *View) UIDValidity() uint32 {
 	defer v.t.mu.Unlock()
 	return v.t.uidValidity
 }
-
-// Own is the old name of Suppress.
-//
-// Deprecated: Use Suppress.
-func (v *View) Own(m mailbox.ModSeq) { v.Suppress(m) }
-
-// Disown is the old name of TellAgain.
-//
-// Deprecated: Use TellAgain.
-func (v *View) Disown(m mailbox.ModSeq) { v.TellAgain(m) }

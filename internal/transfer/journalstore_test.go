@@ -82,7 +82,8 @@ func TestImportAfterRestore(t *testing.T) {
 			write(2)
 			importInto(store)
 			must(remover.Remove(ctx, inbox.ID, imap.UIDSetNum(1)))
-			must(db.Backup(ctx, backups))
+			_, err = db.BackUp(ctx, backups, 30)
+			must(err)
 			write(3)
 			importInto(store)
 

@@ -88,7 +88,7 @@ func TestProbeDovecot(t *testing.T) {
 			if c.Capability == "" {
 				probed = nodes[:2] // fewer, to save time: this Dovecot delays each notification by half a second
 			}
-			out, _ := probe(t, probing(t, e2e.Password, probed, "--ca", s.CertFile, "--server-name", "localhost", "--count", "1"), 0)
+			out, _ := probe(t, probing(t, e2e.Password, probed, "--upstream-ca", s.CertFile, "--upstream-name", "localhost", "--count", "1"), 0)
 			if lines := strings.Split(out, "\n"); len(lines) != 1+len(probed)*(len(probed)-1)*3+1 || !strings.HasPrefix(out, "FROM ") {
 				t.Errorf("%s", out)
 			}

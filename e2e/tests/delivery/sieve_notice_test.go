@@ -37,7 +37,7 @@ if header :contains "subject" "alarm" { fileinto :copy "Archive"; }
 	e2e.Must(t, mta.Start(t.Context(), page.Main+sieveTransports(t, f, n)+"smtpd_sasl_auth_enable = no\n", ""))
 
 	e2e.Administer(t, n, "", "user", "device", "add", e2e.User, "ntfy", "--topic", "inbox")
-	e2e.Administer(t, n, "", "user", "device", "add", e2e.User, "ntfy", "--topic", "pager", "--folder", "Archive")
+	e2e.Administer(t, n, "", "user", "device", "add", e2e.User, "ntfy", "--topic", "pager", "--mailbox", "Archive")
 	e2e.Administer(t, n, "", "user", "device", "add", e2e.User, "ntfy", "--topic", "revoked", "--token-file",
 		e2e.WriteFile(t, t.TempDir(), "token", "tk_"+strings.Repeat("a", 29)))
 	send := func(text string) {

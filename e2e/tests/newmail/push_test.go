@@ -44,11 +44,11 @@ func TestNotices(t *testing.T) {
 	const topic, stuck, key = "private-k3x9", "stuck-q7mw", phone.KnownToken + "z2"
 	p.Answer(stuck, phone.Hang)
 	e2e.Administer(t, n, "", "user", "device", "add", e2e.User, "ntfy", "--topic", stuck)
-	id := e2e.Administer(t, n, "", "user", "device", "add", e2e.User, "ntfy", "--topic", topic, "--folder", "inbox", "--folder", "Archive")
+	id := e2e.Administer(t, n, "", "user", "device", "add", e2e.User, "ntfy", "--topic", topic, "--mailbox", "inbox", "--mailbox", "Archive")
 	if _, err := n.Run(t.Context(), "", "user", "device", "test", e2e.User, id); err == nil || !strings.Contains(err.Error(), "403 Forbidden") || strings.Contains(err.Error(), topic) {
 		t.Errorf("a test without the access token: %v", err)
 	}
-	again := e2e.Administer(t, n, "", "user", "device", "add", e2e.User, "ntfy", "--topic", topic, "--folder", "inbox", "--folder", "Archive",
+	again := e2e.Administer(t, n, "", "user", "device", "add", e2e.User, "ntfy", "--topic", topic, "--mailbox", "inbox", "--mailbox", "Archive",
 		"--token-file", e2e.WriteFile(t, t.TempDir(), "token", phone.AccessToken+"\n"))
 	e2e.Administer(t, n, "", "user", "device", "add", e2e.User, "gotify", "--shows", "preview", "--token-file", e2e.WriteFile(t, t.TempDir(), "token", key))
 	if e2e.Administer(t, n, "", "user", "device", "test", e2e.User, id); again != id {
@@ -161,12 +161,12 @@ func TestPushForUpstream(t *testing.T) {
 	for _, c := range []struct{ user, folder, want string }{
 		{e2e.User, "Wrok", "there is no folder Wrok"}, {"typo@example.org", "INBOX", "cannot be read on the backend"},
 	} {
-		if _, err := n.Run(t.Context(), "", "user", "device", "add", c.user, "ntfy", "--topic", "z", "--folder", c.folder); !strings.Contains(fmt.Sprint(err), c.want) {
+		if _, err := n.Run(t.Context(), "", "user", "device", "add", c.user, "ntfy", "--topic", "z", "--mailbox", c.folder); !strings.Contains(fmt.Sprint(err), c.want) {
 			t.Errorf("%s of %s: %v", c.folder, c.user, err)
 		}
 	}
-	e2e.Administer(t, n, "", "user", "device", "add", e2e.User, "ntfy", "--topic", "k3x9", "--folder", "INBOX", "--folder", "Work")
-	e2e.Administer(t, n, "", "user", "device", "add", e2e.User, "ntfy", "--topic", "work", "--folder", "Work")
+	e2e.Administer(t, n, "", "user", "device", "add", e2e.User, "ntfy", "--topic", "k3x9", "--mailbox", "INBOX", "--mailbox", "Work")
+	e2e.Administer(t, n, "", "user", "device", "add", e2e.User, "ntfy", "--topic", "work", "--mailbox", "Work")
 	e2e.Within(t, e2e.Soon, "the mailbox is watched", func() bool {
 		return strings.Count(e2e.Administer(t, n, "", "events", "watches", "--json"), "next_uid") == 2
 	})

@@ -27,7 +27,7 @@ func TestWatchCommand(t *testing.T) {
 	t.Parallel()
 	d, dir := e2e.StartDovecot(t, dovecot.Config{Services: true}, "ada"), t.TempDir()
 	command := func(secret string, more ...string) *exec.Cmd {
-		return exec.CommandContext(t.Context(), e2e.Binary, append([]string{"watch", "--upstream", d.IMAPS, "--ca-file", d.CertFile, "--tls-name", "localhost", "--user", "ada",
+		return exec.CommandContext(t.Context(), e2e.Binary, append([]string{"watch", "--upstream", d.IMAPS, "--upstream-ca", d.CertFile, "--upstream-name", "localhost", "--user", "ada",
 			"--password-file", e2e.WriteFile(t, dir, "password", secret), "--state", filepath.Join(dir, "state"), "--interval", "1h"}, more...)...)
 	}
 	session := func(live string, want ...string) {
@@ -87,7 +87,7 @@ func startWatch(t *testing.T, d *dovecot.Server, dir string, args ...string) *wa
 	t.Helper()
 	ctx, cancel := context.WithTimeout(t.Context(), e2e.Soon)
 	t.Cleanup(cancel)
-	args = append([]string{"watch", "--upstream", "imap://" + d.IMAP, "--plaintext", "--user", "ada", "--password-file", "password", "--interval", "1h"}, args...)
+	args = append([]string{"watch", "--upstream", "imap://" + d.IMAP, "--upstream-plaintext", "--user", "ada", "--password-file", "password", "--interval", "1h"}, args...)
 	cmd := exec.CommandContext(ctx, e2e.Binary, args...)
 	reader, writer, err := os.Pipe()
 	e2e.Must(t, err)

@@ -240,7 +240,7 @@ func TestOAuthKey(t *testing.T) {
 	secret := issuePassword(t, n, "scanner")
 	idleWithAppPassword(t, n, secret).Close()
 
-	_, err = n.Run(t.Context(), "", "watch", "--upstream", "imap://"+d.IMAP, "--plaintext", "--user", e2e.User,
+	_, err = n.Run(t.Context(), "", "watch", "--upstream", "imap://"+d.IMAP, "--upstream-plaintext", "--user", e2e.User,
 		"--password-file", e2e.WriteFile(t, t.TempDir(), "password", e2e.Password))
 	if err == nil || !strings.Contains(err.Error(), "Give --token-file") {
 		t.Errorf("a password for the server itself: %v", err)

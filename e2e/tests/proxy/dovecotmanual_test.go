@@ -109,7 +109,7 @@ func testMasterSnippet(t *testing.T, snippet string) {
 	}
 
 	n := e2e.StartNode(t, nil)
-	out, err := n.Run(t.Context(), "", "import", e2e.User, "--from", "imaps://"+d.IMAPS, "--user-there", "ada", "--ca-file", d.CertFile,
+	out, err := n.Run(t.Context(), "", "import", e2e.User, "--from", "imaps://"+d.IMAPS, "--user-there", "ada", "--upstream-ca", d.CertFile,
 		"--master-user", "starling", "--password-file", e2e.WriteFile(t, dir, "password", "other secret\n"))
 	if got := e2e.Subjects(t, n); err != nil || !slices.Equal(got, []string{"hello"}) {
 		t.Errorf("the import has brought %q: %v\n%s", got, err, out)

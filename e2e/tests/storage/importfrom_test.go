@@ -99,7 +99,7 @@ func TestImportFromDovecot(t *testing.T) {
 	}
 
 	n := e2e.StartNode(t, nil)
-	t.Log(mustImportFrom(t, n, "imaps://"+old.IMAPS, "--ca-file", old.CertFile))
+	t.Log(mustImportFrom(t, n, "imaps://"+old.IMAPS, "--upstream-ca", old.CertFile))
 	here := e2e.Login(t, n, nil)
 	original, got := read(t, there), read(t, here)
 	names := map[string]string{"Gesendete Objekte": "Sent", "Work.Plans & Sons": "Work/Plans & Sons"}
@@ -120,7 +120,7 @@ func TestImportFromDovecot(t *testing.T) {
 		t.Error("INBOX has a new UIDVALIDITY, so clients must download all mail again")
 	}
 
-	out := mustImportFrom(t, n, "imaps://"+old.IMAPS, "--ca-file", old.CertFile)
+	out := mustImportFrom(t, n, "imaps://"+old.IMAPS, "--upstream-ca", old.CertFile)
 	if again := read(t, here); cmp.Diff(got, again) != "" || !strings.Contains(out, "0 imported") {
 		t.Errorf("the second import changed something: %s\n%s", out, cmp.Diff(got, again))
 	}
@@ -144,7 +144,7 @@ func TestImportFromDovecot(t *testing.T) {
 	if err := here.Expunge().Close(); err != nil {
 		t.Fatal(err)
 	}
-	t.Log(mustImportFrom(t, n, "imaps://"+old.IMAPS, "--ca-file", old.CertFile))
+	t.Log(mustImportFrom(t, n, "imaps://"+old.IMAPS, "--upstream-ca", old.CertFile))
 	after := read(t, here)
 	inbox := after["INBOX"].Messages
 	if len(inbox) != len(got["INBOX"].Messages)+1 || len(after["Sent"].Messages) != 0 {
@@ -156,7 +156,7 @@ func TestImportFromDovecot(t *testing.T) {
 		}
 	}
 
-	mustImportFrom(t, n, "imaps://"+old.IMAPS, "--ca-file", old.CertFile, "--expunge", "--overwrite-flags")
+	mustImportFrom(t, n, "imaps://"+old.IMAPS, "--upstream-ca", old.CertFile, "--expunge", "--overwrite-flags")
 	inboxThere, inboxHere := read(t, there)["INBOX"], read(t, here)["INBOX"]
 	// The new message must get another UID here than on the old server, because clients may know
 	// that UID as the UID of other mail.

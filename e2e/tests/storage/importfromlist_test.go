@@ -109,7 +109,7 @@ func TestImportFromList(t *testing.T) {
 	}
 	n := e2e.StartNode(t, nil)
 	dir := t.TempDir()
-	args := []string{"import", "--from", "imaps://" + old.IMAPS, "--ca-file", old.CertFile, "--user-list", e2e.WriteFile(t, dir, "users.csv", list)}
+	args := []string{"import", "--from", "imaps://" + old.IMAPS, "--upstream-ca", old.CertFile, "--user-list", e2e.WriteFile(t, dir, "users.csv", list)}
 
 	if out, err := n.Run(t.Context(), "", args...); err == nil || !strings.Contains(err.Error(), `line 2: there is no user "user0@example.org" here`) {
 		t.Errorf("%v\n%s", err, out)
@@ -188,12 +188,12 @@ func TestImportFromStarling(t *testing.T) {
 	if _, err := old.Run(t.Context(), "", "import", e2e.User, maildir(t, "box", 20), "--into", "Plans & Ideas"); err != nil {
 		t.Fatal(err)
 	}
-	out := mustImportFrom(t, n, "imaps://"+old.IMAPS, "--user-there", e2e.User, "--ca-file", old.CertFile)
+	out := mustImportFrom(t, n, "imaps://"+old.IMAPS, "--user-there", e2e.User, "--upstream-ca", old.CertFile)
 	there, here := read(t, e2e.Login(t, old, nil)), read(t, e2e.Login(t, n, nil))
 	if diff := cmp.Diff(onlyMail(there), onlyMail(here)); diff != "" || len(onlyMail(here)) != 1 {
 		t.Errorf("%s\n%s", diff, out)
 	}
-	if out = mustImportFrom(t, n, "imaps://"+old.IMAPS, "--user-there", e2e.User, "--ca-file", old.CertFile); !strings.Contains(out, "0 imported") {
+	if out = mustImportFrom(t, n, "imaps://"+old.IMAPS, "--user-there", e2e.User, "--upstream-ca", old.CertFile); !strings.Contains(out, "0 imported") {
 		t.Error(out)
 	}
 }
@@ -209,7 +209,7 @@ func TestImportFromAfterFiles(t *testing.T) {
 		t.Fatal(err)
 	}
 	e2e.Append(t, there, "INBOX", e2e.Mail("later"))
-	if out := mustImportFrom(t, n, "imaps://"+old.IMAPS, "--ca-file", old.CertFile); !strings.Contains(out, "1 imported, 20 here already") {
+	if out := mustImportFrom(t, n, "imaps://"+old.IMAPS, "--upstream-ca", old.CertFile); !strings.Contains(out, "1 imported, 20 here already") {
 		t.Error(out)
 	}
 	if have := messagesIn(t, n, e2e.User, "INBOX"); have != 21 {

@@ -58,13 +58,6 @@ type connKey struct{}
 // maxHeader is the largest size of a request's header, in bytes.
 const maxHeader = 16 << 10
 
-// New returns a Server. It answers requests only during Serve.
-func New(o Options) *Server {
-	s := NewStarting(o)
-	s.Started(o.Sources)
-	return s
-}
-
 // NewStarting is like New, for a node that is still starting. Until Started, /healthz answers 200
 // and all other paths 503, and the Server calls no function of o.
 func NewStarting(o Options) *Server {

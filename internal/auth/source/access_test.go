@@ -19,7 +19,7 @@ func TestAccess(t *testing.T) {
 	if err := os.WriteFile(path, []byte(users), 0o600); err != nil {
 		t.Fatal(err)
 	}
-	file := NewPasswdFile(PasswdFileOptions{Path: path, Read: readUsers, Names: testNames(t), Hashes: Hashes{Hasher: testHasher(t)}})
+	file := NewPasswdFile(PasswdFileOptions{Path: path, Scan: scanUsers, Names: testNames(t), Hashes: Hashes{Hasher: testHasher(t)}})
 	source := NewSource(SourceOptions{Backend: file, Timeout: time.Minute, Connections: 1, Size: 10, Serves: func(string) bool { return true }})
 	set := NewSet(Options{Sources: []*Source{source}, Accounts: &fakeAccounts{users: map[string]mailbox.User{}}, Names: testNames(t)})
 	for name, want := range map[string]error{"plain": nil, "nets": nil, "locked": auth.ErrDisabled, "barred": auth.ErrDisabled,

@@ -16,12 +16,11 @@ import (
 	"github.com/starling-mail/starling/internal/base/filewatch"
 )
 
-// PasswdFileOptions configure a file with users. All fields must be set, except Log and one of Read and Scan.
+// PasswdFileOptions configure a file with users. All fields must be set, except Log.
 type PasswdFileOptions struct {
 	Path string
-	// Read parses the file. With an error, it returns the users of the valid lines.
-	Read func(io.Reader) ([]auth.ListedUser, error)
-	// Scan is like Read, but passes each user to visit. This saves much memory with a large file.
+	// Scan parses the file, and passes each user to visit. With an error, it has passed the users of the
+	// valid lines.
 	Scan   func(r io.Reader, visit func(auth.ListedUser)) error
 	Names  *auth.Normalizer
 	Hashes Hashes
@@ -173,14 +172,7 @@ func (f *PasswdFile) read(visit func(auth.ListedUser)) error {
 		return err
 	}
 	defer file.Close()
-	if f.o.Scan != nil {
-		return f.o.Scan(file, visit)
-	}
-	list, err := f.o.Read(file)
-	for _, u := range list {
-		visit(u)
-	}
-	return err
+	return f.o.Scan(file, visit)
 }
 
 // FileFaults returns the results of Check for the passwd-files with a fault, by path.

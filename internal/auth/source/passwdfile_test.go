@@ -19,14 +19,8 @@ import (
 	"github.com/starling-mail/starling/mailbox"
 )
 
-func readUsers(r io.Reader) (users []auth.ListedUser, err error) {
-	list, err := userlist.Read(r, userlist.Options{Source: true})
-	if list != nil {
-		for _, u := range list.Users {
-			users = append(users, u.ListedUser)
-		}
-	}
-	return users, err
+func scanUsers(r io.Reader, visit func(auth.ListedUser)) error {
+	return userlist.Scan(r, userlist.Options{Source: true}, visit)
 }
 
 func testNames(t testing.TB) *auth.Normalizer {
@@ -43,7 +37,7 @@ func testNames(t testing.TB) *auth.Normalizer {
 func TestPasswdFile(t *testing.T) {
 	path := filepath.Join(t.TempDir(), "users")
 	var log bytes.Buffer
-	f := NewPasswdFile(PasswdFileOptions{Path: path, Read: readUsers, Names: testNames(t), Hashes: Hashes{Hasher: testHasher(t)}, Log: zerolog.New(&log)})
+	f := NewPasswdFile(PasswdFileOptions{Path: path, Scan: scanUsers, Names: testNames(t), Hashes: Hashes{Hasher: testHasher(t)}, Log: zerolog.New(&log)})
 	write := func(text string) {
 		t.Helper()
 		if err := os.WriteFile(path, []byte(text), 0o600); err != nil {
@@ -123,7 +117,7 @@ func TestDamagedPasswdFile(t *testing.T) {
 	if err := os.WriteFile(path, []byte("alice:{PLAIN}secret\nbob\ncarol:{PLAIN}a\ncarol:{PLAIN}b\n"), 0o600); err != nil {
 		t.Fatal(err)
 	}
-	f := NewPasswdFile(PasswdFileOptions{Path: path, Read: readUsers, Names: testNames(t), Hashes: Hashes{Hasher: testHasher(t)}, Log: zerolog.Nop()})
+	f := NewPasswdFile(PasswdFileOptions{Path: path, Scan: scanUsers, Names: testNames(t), Hashes: Hashes{Hasher: testHasher(t)}, Log: zerolog.Nop()})
 	if _, err := f.Verify(t.Context(), Login{User: "alice@example.org", Password: "secret"}); err != nil {
 		t.Error(err)
 	}
@@ -142,14 +136,14 @@ func TestPasswdFileUnreadable(t *testing.T) {
 		t.Fatal(err)
 	}
 	fault := error(&os.PathError{Op: "read", Path: path, Err: os.ErrPermission})
-	read := func(r io.Reader) ([]auth.ListedUser, error) {
+	scan := func(r io.Reader, visit func(auth.ListedUser)) error {
 		if fault != nil {
-			return nil, fault
+			return fault
 		}
-		return readUsers(r)
+		return scanUsers(r, visit)
 	}
 	var log bytes.Buffer
-	f := NewPasswdFile(PasswdFileOptions{Path: path, Read: read, Names: testNames(t), Hashes: Hashes{Hasher: testHasher(t)}, Log: zerolog.New(&log)})
+	f := NewPasswdFile(PasswdFileOptions{Path: path, Scan: scan, Names: testNames(t), Hashes: Hashes{Hasher: testHasher(t)}, Log: zerolog.New(&log)})
 	for range 2 {
 		if err := f.Check(); !errors.Is(err, os.ErrPermission) {
 			t.Error(err)
@@ -171,7 +165,7 @@ func TestNamesOfUnreadableFile(t *testing.T) {
 		if err := os.WriteFile(path, []byte("alice:{PLAIN}secret\n"), 0o600); err != nil {
 			t.Fatal(err)
 		}
-		f := NewPasswdFile(PasswdFileOptions{Path: path, Read: readUsers, Names: testNames(t), Log: zerolog.Nop()})
+		f := NewPasswdFile(PasswdFileOptions{Path: path, Scan: scanUsers, Names: testNames(t), Log: zerolog.Nop()})
 		s, _ := setOf(t, f, &fakeBackend{users: map[string]string{"bob@example.org": ""}})
 		const unlisted = "new@example.org"
 		if _, err := s.Recipient(t.Context(), unlisted); mailbox.KindOf(err) != mailbox.NonExistent {
@@ -202,7 +196,7 @@ func TestNamesOfUnreadableFile(t *testing.T) {
 // TestChangedFileIsNotRemembered: neither cached logins nor lookups outlive a change.
 func TestChangedFileIsNotRemembered(t *testing.T) {
 	path := filepath.Join(t.TempDir(), "users")
-	file := NewPasswdFile(PasswdFileOptions{Path: path, Read: readUsers, Names: testNames(t)})
+	file := NewPasswdFile(PasswdFileOptions{Path: path, Scan: scanUsers, Names: testNames(t)})
 	src := NewSource(SourceOptions{Backend: file, Timeout: time.Minute, Connections: 1, Remember: time.Hour, Size: 10})
 	set := NewSet(Options{Sources: []*Source{src}})
 	for i, line := range []string{"alice:{PLAIN}secret\n", "alice:{PLAIN}secret::::::nologin\n"} {

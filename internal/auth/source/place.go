@@ -82,12 +82,6 @@ func needsVerification(l Login, e Entry, err error) bool {
 	return e.hasPassword && l.Password != ""
 }
 
-// Place is like Locate, but returns only the server.
-func (s *Source) Place(ctx context.Context, l Login, fresh bool) (auth.Place, error) {
-	found, err := s.Locate(ctx, l, fresh)
-	return found.Place, err
-}
-
 // refusal returns the error of Locate for an error of the backend. It logs the reasons that the line
 // about the failed login lacks.
 func (s *Source) refusal(l Login, err error) error {

@@ -43,7 +43,7 @@ tls::::::: host=imap1 tls=much
 `, ": ", ":")), 0o600); err != nil {
 		t.Fatal(err)
 	}
-	f := NewPasswdFile(PasswdFileOptions{Path: path, Read: readUsers, Names: testNames(t), Hashes: Hashes{Hasher: testHasher(t)}, Log: zerolog.Nop()})
+	f := NewPasswdFile(PasswdFileOptions{Path: path, Scan: scanUsers, Names: testNames(t), Hashes: Hashes{Hasher: testHasher(t)}, Log: zerolog.Nop()})
 	s := placeSource(f)
 	for _, c := range []struct {
 		user, password string

@@ -238,12 +238,12 @@ func TestRestrictions(t *testing.T) {
 		if err := os.WriteFile(file, []byte("name;password;disabled\noff;secret;yes\n"), 0o600); err != nil {
 			t.Fatal(err)
 		}
-		off := NewPasswdFile(PasswdFileOptions{Path: file, Read: readUsers, Names: testNames(t), Log: zerolog.Nop()})
+		off := NewPasswdFile(PasswdFileOptions{Path: file, Scan: scanUsers, Names: testNames(t), Log: zerolog.Nop()})
 		other := file + "2"
 		if err := os.WriteFile(other, []byte("mute:{PLAIN}secret::::::nologin\nlan:{PLAIN}secret::::::allow_nets=10.0.0.0/8,local\nopen:{PLAIN}secret::::::allow_nets=192.0.2.0/24\n"), 0o600); err != nil {
 			t.Fatal(err)
 		}
-		limited := NewPasswdFile(PasswdFileOptions{Path: other, Read: readUsers, Names: testNames(t), Log: zerolog.Nop()})
+		limited := NewPasswdFile(PasswdFileOptions{Path: other, Scan: scanUsers, Names: testNames(t), Log: zerolog.Nop()})
 		for i, b := range []Backend{off, limited} {
 			s.o.Sources = append(s.o.Sources, NewSource(SourceOptions{Name: fmt.Sprint(i), Backend: b, Timeout: time.Second, Connections: 2,
 				Serves: func(string) bool { return true }}))

@@ -19,11 +19,6 @@ type FormatChanger interface {
 	Format(ctx context.Context, to int) (int, error)
 }
 
-// A FolderBackuper is a store that can back itself up into a directory.
-type FolderBackuper interface {
-	Backup(ctx context.Context, folder string) error
-}
-
 // An OmissionLister is a backup that knows which parts it lacks.
 type OmissionLister interface {
 	Omissions() []string
@@ -37,11 +32,6 @@ type MissingShardLister interface {
 // A MemoryReporter is a draft that knows how many bytes of memory it takes.
 type MemoryReporter interface {
 	Memory() int64
-}
-
-// A KeyedCredential is a credential with a number that distinguishes it from others.
-type KeyedCredential interface {
-	Key() uint64
 }
 
 // A Rebalancer can hand its clients over to other nodes, and reports each Step.

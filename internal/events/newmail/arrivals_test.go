@@ -35,7 +35,9 @@ func TestOriginOfAccountEvent(t *testing.T) {
 // damagedStore is a local store whose only message cannot be decoded.
 type damagedStore struct{ mailstore.Store }
 
-func (damagedStore) Traits(mailbox.AccountID) mailstore.Traits { return mailstore.Traits{} }
+func (damagedStore) Traits(mailbox.AccountID, mailbox.Credential) mailstore.Traits {
+	return mailstore.Traits{}
+}
 
 func (damagedStore) Page(_ context.Context, _ mailbox.ID, _ imap.UIDSet, _ mailstore.Fields, _ int, p *mailstore.Page) error {
 	var row mailstore.Row

@@ -44,7 +44,7 @@ const describeBatch = 50
 
 // OnUpstream reports whether e concerns an account on a backend.
 func (r *Reader) OnUpstream(e mailbox.Event) bool {
-	return e.Kind == mailbox.EventWatched || r.Store.Traits(e.Account).OnUpstream()
+	return e.Kind == mailbox.EventWatched || r.Store.Traits(e.Account, nil).OnUpstream()
 }
 
 func (r *Reader) producer(e mailbox.Event) Producer {

@@ -71,8 +71,8 @@ func TestLocalMail(t *testing.T) {
 
 type remoteStore struct{ mailstore.Store }
 
-func (remoteStore) Traits(mailbox.AccountID) mailstore.Traits {
-	return mailstore.Traits{Relay: struct{ mailstore.Relay }{}}
+func (remoteStore) Traits(mailbox.AccountID, mailbox.Credential) mailstore.Traits {
+	return mailstore.Traits{Backend: struct{ mailstore.Backend }{}}
 }
 
 type fakeProducer struct {

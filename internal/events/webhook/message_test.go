@@ -64,10 +64,16 @@ func TestDescribeEach(t *testing.T) {
 	if !slices.Equal(got, want) || r.got[1].ID != r.got[2].ID || r.got[0].ID == r.got[1].ID {
 		t.Errorf("%q, want %q", got, want)
 	}
-	must(h.o.Names.NewMessages(ctx, e, true, func(out Event) error { return fmt.Errorf("%+v has arrived", out) }))
+	must(h.o.Names.Reader().EachArrival(ctx, e, func(m newmail.Mail) error { return fmt.Errorf("%+v has arrived", m) }))
 }
 
-type allWatched struct{ Upstreams }
+// reportOf returns the event by which a watch reports a message in ada's INBOX.
+func reportOf(m newmail.Message) mailbox.Event {
+	origin := newmail.Origin{User: "ada", Account: ada, Mailbox: newmail.Mailbox{ID: inbox, Name: "INBOX"}}
+	return newmail.Report{Mail: &newmail.Mail{ID: "a1", Origin: origin, Message: m}}.Encode()
+}
+
+type allWatched struct{ newmail.Producer }
 
 func (allWatched) Watched(context.Context, string, string, mailbox.Event) (bool, error) {
 	return true, nil
@@ -78,10 +84,10 @@ func (allWatched) Watched(context.Context, string, string, mailbox.Event) (bool,
 func TestWatchedChange(t *testing.T) {
 	r := newReceiver(t)
 	h := r.hook(t, Options{})
-	h.o.Names.Upstreams = allWatched{}
+	h.o.Names.SetProducer(allWatched{})
 	both := delivery(inbox, 2)
 	both.Change.Expunged = uids(1, 1)
-	report := MessageEvent(Event{User: "ada", Mailbox: "INBOX"}, "key", Message{UID: 2}, mailbox.Flags{}).Report(ada, inbox)
+	report := reportOf(newmail.Message{UID: 2})
 	if err := deliver(t, h, delivery(inbox, 1), both, report); err != nil {
 		t.Fatal(err)
 	}
@@ -93,8 +99,8 @@ func TestWatchedChange(t *testing.T) {
 // TestOddYears: a date that JSON cannot hold does not cost the event.
 func TestOddYears(t *testing.T) {
 	for _, year := range []int{-1, 10000} {
-		m := Message{UID: 1, Received: time.Date(year, 1, 1, 0, 0, 0, 0, time.UTC)}
-		if out := newEvent(MessageEvent(Event{}, "", m, mailbox.Flags{}).Report(ada, inbox)); out.Added != "1" {
+		m := newmail.Message{UID: 1, Received: time.Date(year, 1, 1, 0, 0, 0, 0, time.UTC)}
+		if out := newEvent(reportOf(m)); out.Added != "1" {
 			t.Errorf("%d: %+v", year, out)
 		}
 	}
@@ -102,10 +108,15 @@ func TestOddYears(t *testing.T) {
 
 // TestReportOfMovedMail: a watch also reports mail that has not arrived, which not all callers want.
 func TestReportOfMovedMail(t *testing.T) {
-	report := MessageEvent(Event{}, "", Message{UID: 1}, mailbox.Flags{}).Report(ada, inbox)
+	report := reportOf(newmail.Message{UID: 1})
 	for _, onlyArrived := range []bool{false, true} {
 		told := false
-		err := NewNames(nil).NewMessages(t.Context(), report, onlyArrived, func(Event) error { told = true; return nil })
+		reader := NewNames(nil).Reader()
+		each := reader.Each
+		if onlyArrived {
+			each = reader.EachArrival
+		}
+		err := each(t.Context(), report, func(newmail.Mail) error { told = true; return nil })
 		if err != nil || told == onlyArrived {
 			t.Errorf("only arrived mail %t: told %t, %v", onlyArrived, told, err)
 		}
@@ -129,7 +140,7 @@ func TestPrivateSeenOfNewMessage(t *testing.T) {
 		{UIDs: uids(1, 1), Flags: mailbox.NewFlags(imap.FlagSeen), User: ada},
 	}})
 	got := ""
-	err = NewNames(s).NewMessages(t.Context(), e, false, func(out Event) error { got += fmt.Sprint(out.Flags); return nil })
+	err = NewNames(s).Reader().Each(t.Context(), e, func(m newmail.Mail) error { got += fmt.Sprint(MailEvent(m).Flags); return nil })
 	if want := `[{1 [\Flagged]}]`; err != nil || got != want {
 		t.Errorf("%s, %v; want %s", got, err, want)
 	}
@@ -161,7 +172,7 @@ func TestQueuedForm(t *testing.T) {
 
 // unwatchedBackend has no watches. It notes the names about which it is asked.
 type unwatchedBackend struct {
-	Upstreams
+	newmail.Producer
 	names []string
 }
 
@@ -177,7 +188,7 @@ func TestNameOfChangedMailbox(t *testing.T) {
 		r := newReceiver(t)
 		h := r.hook(t, Options{})
 		backend := new(unwatchedBackend)
-		h.o.Names.Upstreams = backend
+		h.o.Names.SetProducer(backend)
 		e := delivery(box, 1)
 		e.Name = "Earlier"
 		if err := deliver(t, h, e); err != nil {
@@ -198,8 +209,8 @@ func TestNameOfMissingMessage(t *testing.T) {
 	e := delivery(inbox, 1)
 	e.Name = "Work"
 	var got []Event
-	err := NewNames(empty).NewMessages(t.Context(), e, false, func(out Event) error {
-		got = append(got, out)
+	err := NewNames(empty).Reader().Each(t.Context(), e, func(m newmail.Mail) error {
+		got = append(got, MailEvent(m))
 		return nil
 	})
 	if err != nil || len(got) != 1 || got[0].Mailbox != e.Name || !got[0].Message.Missing {

@@ -20,10 +20,8 @@ const maxNamed = 100_000
 // the names until an event on this node's bus changes them. To list the mailboxes again for each
 // event would take too long with large accounts, and burden backends.
 type Names struct {
-	store mailstore.Store
-	// Upstreams must be set before the first use, if there are accounts on other servers.
-	Upstreams Upstreams
-	producer  newmail.Producer // see SetProducer
+	store    mailstore.Store
+	producer newmail.Producer // see SetProducer
 
 	mu    sync.Mutex
 	users map[mailbox.AccountID]string         // "": there is no such user

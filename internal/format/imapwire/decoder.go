@@ -68,12 +68,6 @@ func (d *Decoder) Reset(r *bufio.Reader) {
 	d.close()
 }
 
-// Idle reports whether the Decoder is between commands and no octet of the next command is in the
-// reader's buffer.
-func (d *Decoder) Idle() bool {
-	return !d.open && (d.r == nil || d.r.Buffered() == 0)
-}
-
 // A Command has the tag and the name of a command.
 type Command struct {
 	Tag  string // empty if it could not be read: then the answer is untagged

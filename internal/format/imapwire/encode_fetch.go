@@ -50,12 +50,6 @@ func (e *Encoder) FetchUID(uid imap.UID) {
 	e.Number(uint64(uid))
 }
 
-// FetchFlags appends FLAGS.
-func (e *Encoder) FetchFlags(flags []imap.Flag) {
-	e.FetchItem("FLAGS")
-	e.Flags(flags)
-}
-
 // FetchModSeq appends MODSEQ (RFC 7162 §3.1.4.2).
 func (e *Encoder) FetchModSeq(modSeq uint64) {
 	e.FetchItem("MODSEQ")

@@ -22,13 +22,6 @@ func (e *Encoder) SearchEnd(modSeq uint64) {
 	e.CRLF()
 }
 
-// ESearch appends a whole ESEARCH response for the command with this tag (RFC 9051 §7.3.4, RFC 4731
-// §3.1). o selects the results. MIN, MAX and ALL are left out if nothing matched, that is if d.Min,
-// d.Max or d.All is zero. d.ModSeq is left out if it is 0.
-func (e *Encoder) ESearch(tag string, uid bool, o *imap.SearchOptions, d *imap.SearchData) {
-	e.ESearchRelevancy(tag, uid, o, d, nil)
-}
-
 // ESearchRelevancy is ESearch with the relevancy of each message that matched (RFC 6203 §4), in the
 // order of ALL. If relevancy is empty, the response has no RELEVANCY.
 func (e *Encoder) ESearchRelevancy(tag string, uid bool, o *imap.SearchOptions, d *imap.SearchData, relevancy []uint8) {

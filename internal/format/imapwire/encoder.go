@@ -117,7 +117,7 @@ func (e *Encoder) AString(s string) {
 // Mailbox appends a mailbox name, which the caller passes in UTF-8. If e.UTF8 is not set, the name
 // is sent in modified UTF-7 (RFC 3501 §5.1.3). It is never sent as an atom.
 func (e *Encoder) Mailbox(name string) {
-	name = exchangeDelimiter(name, e.Delimiter)
+	name = ExchangeSeparator(name, e.Delimiter)
 	if e.UTF8 {
 		e.String(name)
 		return

@@ -5,9 +5,9 @@ package imapwire
 import "strings"
 
 // ExchangeSeparator exchanges "/" and separator in a mailbox name. It is its own inverse, so two
-// names never become the same. The separator 0 changes nothing.
+// names never become the same. The separators 0 and "/" change nothing.
 func ExchangeSeparator(name string, separator byte) string {
-	if separator == 0 || strings.IndexByte(name, '/') < 0 && strings.IndexByte(name, separator) < 0 {
+	if separator == 0 || separator == '/' || strings.IndexByte(name, '/') < 0 && strings.IndexByte(name, separator) < 0 {
 		return name
 	}
 	exchanged := []byte(name)
@@ -21,3 +21,6 @@ func ExchangeSeparator(name string, separator byte) string {
 	}
 	return string(exchanged)
 }
+
+// URLMailbox returns the name of the mailbox in a URL, as Mailbox would return it.
+func (d *Decoder) URLMailbox(u *URL) string { return ExchangeSeparator(u.Mailbox, d.Delimiter) }

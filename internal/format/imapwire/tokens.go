@@ -174,7 +174,7 @@ func (d *Decoder) mailbox() string {
 	if !ok {
 		name += "\xff"
 	}
-	return exchangeDelimiter(name, d.Delimiter)
+	return ExchangeSeparator(name, d.Delimiter)
 }
 
 // spMailbox reads a space and a mailbox name.

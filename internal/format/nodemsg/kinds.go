@@ -6,9 +6,8 @@
 package nodemsg
 
 // Requests about the mailboxes of backends, for package internal/proxy/upstream. Release 0.5.0 and
-// earlier also used 0x10 to 0x12, 0x14, and 0x20 to 0x22.
+// earlier also used 0x01, 0x10 to 0x12, 0x14, and 0x20 to 0x22.
 const (
-	Watched    = 0x01 // here are the mailboxes that I watch (package watch); sent only by older nodes
 	Publishers = 0x03 // claims and checks for the publishers of mailboxes (package election)
 	Verify     = 0x13 // close a connection of this account: the backend allows no more
 	Hint       = 0x15 // these users may have new mail; sent only by older nodes

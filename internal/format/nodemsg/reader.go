@@ -41,10 +41,6 @@ func (r *Reader) End() error {
 // Len returns the number of unread bytes. It is 0 after a failure.
 func (r *Reader) Len() int { return len(r.rest) }
 
-// Peek returns the unread bytes for a decoder of another package. Bytes then skips the decoded
-// ones.
-func (r *Reader) Peek() []byte { return r.rest }
-
 // Bytes reads n bytes. The result is a part of the message, not a copy.
 func (r *Reader) Bytes(n int) []byte {
 	if n < 0 || n > len(r.rest) {

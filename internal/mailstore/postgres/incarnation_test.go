@@ -27,7 +27,7 @@ func (silent) Changed() {}
 // watched opens a View of a mailbox and selects it.
 func watched(t *testing.T, set *tracker.Set, box mailbox.ID) *tracker.View {
 	t.Helper()
-	v, err := set.Open(t.Context(), box, silent{})
+	v, err := set.OpenAs(t.Context(), box, mailbox.AccountID{}, silent{})
 	if err != nil {
 		t.Fatal(err)
 	}

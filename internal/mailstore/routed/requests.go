@@ -11,7 +11,7 @@ import (
 )
 
 // These methods pass a request to the store that has the account or the mailbox. The messages to be
-// appended must have been received by the same store (Traits.Receiver).
+// appended must have been received by the same store (see mailstore.Backend).
 
 func (s *Store) List(ctx context.Context, account mailbox.AccountID) ([]mailstore.Info, error) {
 	return s.of(account).List(ctx, account)

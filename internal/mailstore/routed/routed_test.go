@@ -39,7 +39,7 @@ func (f *far) Compare(context.Context) []mailbox.Event {
 
 func (f *far) EndLogin(a mailbox.AccountID) { f.ended = append(f.ended, a) }
 
-func (f *far) Traits(mailbox.AccountID) mailstore.Traits {
+func (f *far) Traits(mailbox.AccountID, mailbox.Credential) mailstore.Traits {
 	return mailstore.Traits{Lacks: mailstore.SaveDates}
 }
 
@@ -113,7 +113,7 @@ func TestEachRequestHasItsStore(t *testing.T) {
 // near is a local store whose accounts lack an ability.
 type near struct{ routed.None }
 
-func (near) Traits(mailbox.AccountID) mailstore.Traits {
+func (near) Traits(mailbox.AccountID, mailbox.Credential) mailstore.Traits {
 	return mailstore.Traits{Lacks: mailstore.Ages}
 }
 
@@ -122,10 +122,10 @@ func TestTraits(t *testing.T) {
 	there, here := mailbox.NewAccountID(), mailbox.NewAccountID()
 	f := &far{Store: routed.None{}, ids: [][16]byte{there}, last: errors.New("far")}
 	s := routed.New(near{}, f)
-	if tr := s.Traits(there); tr.Lacks != mailstore.SaveDates|mailstore.Sharing {
+	if tr := s.Traits(there, nil); tr.Lacks != mailstore.SaveDates|mailstore.Sharing {
 		t.Errorf("%+v", tr)
 	}
-	if tr := s.Traits(here); tr != (mailstore.Traits{Lacks: mailstore.Ages}) {
+	if tr := s.Traits(here, nil); tr != (mailstore.Traits{Lacks: mailstore.Ages}) {
 		t.Errorf("%+v", tr)
 	}
 	s.EndLogin(here)

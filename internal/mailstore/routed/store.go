@@ -89,14 +89,14 @@ func (s *Store) at(box mailbox.ID) holder {
 }
 
 // Traits implements mailstore.Distinguisher.
-func (s *Store) Traits(account mailbox.AccountID) mailstore.Traits {
+func (s *Store) Traits(account mailbox.AccountID, credential mailbox.Credential) mailstore.Traits {
 	if !s.upstream.HasAccount(account) {
-		return s.Store.Traits(account)
+		return s.Store.Traits(account, credential)
 	}
-	t := s.upstream.Traits(account)
+	t := s.upstream.Traits(account, credential)
 	t.Lacks |= mailstore.Sharing
-	if t.Passer != nil {
-		t.Lacks &^= mailstore.AccountEvents // see Passer.PollInterval
+	if t.Backend != nil {
+		t.Lacks &^= mailstore.AccountEvents // see Backend.WatchAccount
 	}
 	return t
 }
@@ -106,26 +106,6 @@ func (s *Store) EndLogin(account mailbox.AccountID) {
 	if s.upstream.HasAccount(account) {
 		s.upstream.EndLogin(account)
 	}
-}
-
-// EndSession is the old name of EndLogin.
-//
-// Deprecated: Use EndLogin.
-func (s *Store) EndSession(account mailbox.AccountID) { s.EndLogin(account) }
-
-// Names returns the mailboxes of an account.
-//
-// Deprecated: Use List.
-func (s *Store) Names(ctx context.Context, account mailbox.AccountID) ([]mailstore.Info, error) {
-	return s.List(ctx, account)
-}
-
-// QuotaRootsOf implements mailstore.QuotaRootLister.
-func (s *Store) QuotaRootsOf(ctx context.Context, account mailbox.AccountID, box string) ([]mailbox.SharedQuota, bool, error) {
-	if u, ok := s.upstream.(mailstore.QuotaRootLister); ok && s.upstream.HasAccount(account) {
-		return u.QuotaRootsOf(ctx, account, box)
-	}
-	return nil, false, nil
 }
 
 // Watch implements mailstore.Watched.

@@ -100,9 +100,6 @@ func TestTakeUID(t *testing.T) {
 			t.Errorf("UIDNEXT %d, UID %d requested: got UID %d, %v, and UIDNEXT %d", c.next, c.asked, uid, err, counts.UIDNext)
 		}
 	}
-	if RoomFor("test", &mailbox.Counts{UIDNext: maxUID - 3}, 3) != nil || mailbox.KindOf(RoomFor("test", &mailbox.Counts{UIDNext: maxUID - 3}, 4)) != mailbox.Limit {
-		t.Error("three free UIDs must be enough for three messages, and too few for four")
-	}
 }
 
 func TestSpell(t *testing.T) {

@@ -25,16 +25,6 @@ func TakeUID(op string, c *mailbox.Counts, requested imap.UID) (imap.UID, error)
 	return uid, nil
 }
 
-// RoomFor returns an error of kind Limit unless UIDs for n more messages are left.
-//
-// Deprecated: Mailbox.Append and Mailbox.Copy check this.
-func RoomFor(op string, c *mailbox.Counts, n int) error {
-	if uint64(c.UIDNext)+uint64(n) > maxUID {
-		return noUIDs(op)
-	}
-	return nil
-}
-
 func noUIDs(op string) error {
 	return &mailbox.Error{Kind: mailbox.Limit, Op: op, Text: "the mailbox has no UIDs left"}
 }

@@ -36,7 +36,7 @@ func TestMoveToAnotherLine(t *testing.T) {
 	}
 	set := tracker.New(tracker.Options{Store: s, Bus: bus})
 	defer set.Close()
-	view, err := set.Open(t.Context(), inbox.ID, idle{})
+	view, err := set.OpenAs(t.Context(), inbox.ID, mailbox.AccountID{}, idle{})
 	if err != nil {
 		t.Fatal(err)
 	}

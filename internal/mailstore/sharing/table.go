@@ -307,12 +307,6 @@ func (t *Table) Entries(owner mailbox.AccountID) (n int) {
 	return n
 }
 
-// Knows reports whether an account has rights on mailboxes of others, or others on its mailboxes.
-// It also knows removed accounts, which can be restored.
-func (t *Table) Knows(account mailbox.AccountID) bool {
-	return len(t.given.get(account)) > 0 || len(t.givers.get(mailbox.Grantee{User: account})) > 0
-}
-
 // Prefix returns the beginning of the names that a user sees for the mailboxes of an owner.
 func Prefix(u User, o Owner) string {
 	if o.Name == Keeper(u.Name) {

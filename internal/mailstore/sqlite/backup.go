@@ -11,16 +11,7 @@ import (
 	"github.com/starling-mail/starling/mailbox"
 )
 
-// keepBackups is the number of backups that Backup keeps in a directory.
-const keepBackups = 30
-
 const opBackup = "back up"
-
-// Backup is like BackUp, and keeps the last 30 backups of the directory.
-func (s *Store) Backup(ctx context.Context, dir string) error {
-	_, err := s.BackUp(ctx, dir, keepBackups)
-	return err
-}
 
 // BackUp implements mailstore.Backuper. The backup includes all commits from before the call.
 func (s *Store) BackUp(ctx context.Context, dir string, keep int) (mailstore.Backup, error) {

@@ -10,7 +10,6 @@ import (
 
 	"github.com/emersion/go-imap/v2"
 
-	"github.com/starling-mail/starling/internal/base/optional"
 	"github.com/starling-mail/starling/internal/format/uidset"
 	"github.com/starling-mail/starling/internal/mailstore"
 	"github.com/starling-mail/starling/mailbox"
@@ -64,9 +63,13 @@ func Beside(b *testing.B, n int, open func(b *testing.B) mailstore.Store) {
 		m.measure("check", func(ctx context.Context) error {
 			return s.Check(ctx, mailstore.CheckOptions{Repair: true}, func(f mailstore.Finding) { b.Errorf("%+v", f) })
 		})
-		if c, ok := s.(optional.FolderBackuper); ok {
-			m.measure("backup", func(ctx context.Context) error { return c.Backup(ctx, b.TempDir()) })
-		}
+		m.measure("backup", func(ctx context.Context) error {
+			_, err := s.BackUp(ctx, b.TempDir(), 1)
+			if mailbox.KindOf(err) == mailbox.Cannot { // the store has its own tools
+				return nil
+			}
+			return err
+		})
 		m.measure("delete", func(ctx context.Context) error { return s.Delete(ctx, busy, "old") })
 		m.measure("maintenance", s.Maintain)
 		m.draft.Discard()

@@ -56,7 +56,7 @@ func testWriters(f *fixture) {
 // overtaken reports whether another server has refused to copy messages because another client has
 // just removed some of them (RFC 2180 §4.4).
 func (f *fixture) overtaken(err error) bool {
-	return f.traits.Remote != nil && mailbox.KindOf(err) == mailbox.Expunged
+	return f.traits.Backend != nil && mailbox.KindOf(err) == mailbox.Expunged
 }
 
 // testCancelled ends contexts before and during calls. A refused append must have stored nothing.
@@ -119,7 +119,7 @@ func testClosed(f *fixture) {
 		wg.Go(func() {
 			for {
 				if _, err := f.store.Append(f.ctx, inbox, []mailstore.Incoming{{Draft: d}}); err != nil {
-					if f.traits.Remote == nil || mailbox.KindOf(err) != mailbox.Unknown { // the server's answer may be lost
+					if f.traits.Backend == nil || mailbox.KindOf(err) != mailbox.Unknown { // the server's answer may be lost
 						f.kind(err, mailbox.Unavailable)
 					}
 					return

@@ -57,7 +57,7 @@ func testSpecialUse(f *fixture) {
 		f.must(err)
 		f.equal("name "+when, list[0].Name, name)
 		f.equal("uses "+when, slices.Sorted(slices.Values(list[0].SpecialUse)), slices.Sorted(slices.Values(want)))
-		if f.traits.Remote == nil { // another server tells them only in LIST
+		if f.traits.Backend == nil { // another server tells them only in LIST
 			f.equal("uses "+when, f.lookup(a, name).SpecialUse, want)
 			f.equal("uses of the new mailbox", i.SpecialUse, want)
 		}
@@ -190,7 +190,7 @@ func testRename(f *fixture) {
 	if !f.can(mailstore.ObjectIDs) {
 		before.ID = after.ID
 	}
-	if f.traits.Remote != nil {
+	if f.traits.Backend != nil {
 		before.RecentFrom = after.RecentFrom // the watcher has selected the mailbox
 	}
 	f.equal("renamed", after, before)

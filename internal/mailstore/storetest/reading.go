@@ -33,7 +33,7 @@ func testPage(f *fixture) {
 		if !slices.Equal(got, want) || p.More != more {
 			f.Errorf("page of %v: messages %v and More %v, want %v and %v", uids, got, p.More, want, more)
 		}
-		if len(uids) > 0 || f.traits.Remote == nil { // no server is asked for nothing
+		if len(uids) > 0 || f.traits.Backend == nil { // no server is asked for nothing
 			f.equal("modseq", p.ModSeq, f.snapshot(inbox).ModSeq)
 		}
 	}
@@ -206,7 +206,7 @@ func testChangesSince(f *fixture) {
 	if !ok || c.Prev != at || c.ModSeq != s.ModSeq || c.Line != s.Line || c.Truncated || c.Counts != s.Counts {
 		f.Fatalf("changes since %d: %+v", at, c)
 	}
-	if f.traits.Remote != nil { // QRESYNC does not tell new messages from changed ones
+	if f.traits.Backend != nil { // QRESYNC does not tell new messages from changed ones
 		c.Added = uidset.Subtract(c.Added, span(2, 2))
 	}
 	f.equal("added", c.Added, "")

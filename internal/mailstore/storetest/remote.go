@@ -49,7 +49,7 @@ func (f *fixture) need(a mailstore.Ability) {
 // events checks the events after the first n. Late Changes are left out: effect checks them.
 func (f *fixture) events(n int, want ...string) {
 	f.Helper()
-	late := func(kind string) bool { return f.traits.Late && strings.HasPrefix(kind, "changed") }
+	late := func(kind string) bool { return f.traits.OnUpstream() && strings.HasPrefix(kind, "changed") }
 	f.equal("events", slices.DeleteFunc(f.told.kinds(n), late), slices.DeleteFunc(want, late))
 }
 
@@ -66,7 +66,7 @@ func (f *fixture) usage(a mailbox.AccountID, want mailbox.QuotaUsage) {
 // counts compares the counts that the accounts have.
 func (f *fixture) counts(got, want mailbox.Counts) {
 	f.Helper()
-	if f.traits.DeletedUncounted {
+	if f.traits.OnUpstream() {
 		want.Deleted, want.DeletedSize = got.Deleted, got.DeletedSize
 	}
 	if !f.can(mailstore.Sizes) {
@@ -78,7 +78,7 @@ func (f *fixture) counts(got, want mailbox.Counts) {
 // changedBy checks that a row has the ModSeq of a Change. A late Change spans several ModSeqs.
 func (f *fixture) changedBy(r mailstore.Row, c *mailbox.Change) {
 	f.Helper()
-	if r.ModSeq != c.ModSeq && !(f.traits.Late && c.Prev < r.ModSeq && r.ModSeq < c.ModSeq) {
+	if r.ModSeq != c.ModSeq && !(f.traits.OnUpstream() && c.Prev < r.ModSeq && r.ModSeq < c.ModSeq) {
 		f.Errorf("message %d has the ModSeq %d, its Change leads from %d to %d", r.UID, r.ModSeq, c.Prev, c.ModSeq)
 	}
 }
@@ -86,7 +86,7 @@ func (f *fixture) changedBy(r mailstore.Row, c *mailbox.Change) {
 // A watched is a mailbox on another server, as a tracker knows it from the published Changes.
 type watched struct {
 	model
-	remote mailstore.Remote
+	remote mailstore.Backend
 	stop   func()
 	read   int // events of the store that have been applied
 }
@@ -94,10 +94,10 @@ type watched struct {
 // watch watches a mailbox on another server until the end of the test.
 func (f *fixture) watch(i mailstore.Info) {
 	f.Helper()
-	if f.traits.Remote == nil || f.watched[i.ID] != nil {
+	if f.traits.Backend == nil || f.watched[i.ID] != nil {
 		return
 	}
-	w := &watched{remote: f.store.Traits(i.Account).Remote, stop: f.store.Watch(i.ID), read: f.told.count()}
+	w := &watched{remote: f.store.Traits(i.Account, nil).Backend, stop: f.store.Watch(i.ID), read: f.told.count()}
 	f.watched[i.ID] = w
 	f.Cleanup(func() { f.unwatch(i.ID) })
 	f.eventually(func() bool { return w.remote.Look(f.ctx, i.ID) != nil })
@@ -203,10 +203,10 @@ func (f *fixture) verifyWatched() {
 	}
 }
 
-// readPage calls Page. If the account has a Relay, all fields but the flags come from there.
+// readPage calls Page. If the account has a Backend, all fields but the flags come from there.
 func (f *fixture) readPage(box mailbox.ID, uids imap.UIDSet, fields mailstore.Fields, limit int, p *mailstore.Page) {
 	f.Helper()
-	if f.traits.Relay == nil {
+	if f.traits.Backend == nil {
 		f.must(f.store.Page(f.ctx, box, uids, fields, limit, p))
 		return
 	}
@@ -229,7 +229,7 @@ func (f *fixture) readPage(box mailbox.ID, uids imap.UIDSet, fields mailstore.Fi
 	if len(found) == 0 || reflect.ValueOf(items).IsZero() {
 		return
 	}
-	answer := f.traits.Relay.Fetch(f.ctx, box, found, &items)
+	answer := f.traits.Backend.Fetch(f.ctx, box, found, nil, &items)
 	for uid := answer.Next(); uid != 0; uid = answer.Next() {
 		for item := answer.Item(); item != nil; item = answer.Item() {
 			if err := fill(rows[uid], item); err != nil {
@@ -262,13 +262,13 @@ func fill(r *mailstore.Row, item *mailstore.RelayedItem) (err error) {
 	return err
 }
 
-// open calls Body, or reads the message through the account's Relay.
+// open calls Body, or reads the message through the account's Backend.
 func (f *fixture) open(box mailbox.ID, uid imap.UID) (mailstore.Body, error) {
-	if f.traits.Relay == nil {
+	if f.traits.Backend == nil {
 		return f.store.Body(f.ctx, box, uid)
 	}
 	var body mailstore.Body
-	answer := f.traits.Relay.Fetch(f.ctx, box, imap.UIDSetNum(uid), &imapwire.FetchItems{Sections: []imapwire.FetchSection{{}}})
+	answer := f.traits.Backend.Fetch(f.ctx, box, imap.UIDSetNum(uid), nil, &imapwire.FetchItems{Sections: []imapwire.FetchSection{{}}})
 	for answer.Next() != 0 {
 		if item := answer.Item(); item != nil && item.Data != nil {
 			text, _ := io.ReadAll(item.Data) // Close returns the error

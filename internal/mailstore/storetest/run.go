@@ -53,8 +53,8 @@ func Simple() []string {
 // names of tests to the reasons for skipping them. It may also have guarantees such as OwnQuotas:
 // then tests leave out only the checks of these guarantees.
 //
-// If accounts have a mailstore.Remote, the tests follow their Traits. They watch each mailbox, read
-// messages through the Relay, and take the effect of a write from the published Changes, which may
+// If accounts have a mailstore.Backend, the tests follow their Traits. They watch each mailbox, read
+// messages through the Backend, and take the effect of a write from the published Changes, which may
 // come late and combine several writes. For other stores, published events are not replayed.
 func RunWithout(t *testing.T, skip map[string]string, open func(t *testing.T, o Options) mailstore.Store) {
 	run(t, skip, false, open)
@@ -256,7 +256,7 @@ func (f *fixture) account() mailbox.AccountID {
 	f.Helper()
 	u, err := f.store.AddUser(f.ctx, mailbox.User{Name: fmt.Sprint("user", f.users.Add(1))}, nil)
 	f.must(err)
-	if t := f.store.Traits(u.Account); t.Remote != nil {
+	if t := f.store.Traits(u.Account, nil); t.Backend != nil {
 		f.traits = t
 	}
 	return u.Account
@@ -372,7 +372,7 @@ func (f *fixture) snapshot(box mailbox.ID) *mailstore.Snapshot {
 func (f *fixture) unchanged(what string, box mailbox.ID, before mailstore.Snapshot) {
 	f.Helper()
 	after := f.snapshot(box)
-	if f.traits.Remote != nil {
+	if f.traits.Backend != nil {
 		before.RecentFrom = after.RecentFrom // any connection may have selected the mailbox
 	}
 	f.equal(what, *after, before)

@@ -3,7 +3,6 @@ package clientconn
 import (
 	"crypto/tls"
 	"crypto/x509"
-	"errors"
 	"fmt"
 	"slices"
 	"sync/atomic"
@@ -32,7 +31,6 @@ type LoadedPair struct {
 // Certificates are the server's certificates. A client gets the one for the name that it requests
 // (SNI). The files can be read again while connections use the certificates.
 type Certificates struct {
-	pairs      []KeyPair // the files that Reload reads
 	loaded     []LoadedPair
 	suites     []uint16 // cipher suites of TLS 1.2
 	minVersion uint16
@@ -49,21 +47,6 @@ type loadedConfig struct {
 	pairs []LoadedPair
 }
 
-// LoadCertificates reads the files of pairs. Clients get the first certificate if they request no
-// name, or a name that no certificate covers.
-//
-// Deprecated: Use NewCertificates, with which a faulty pair need not affect the others.
-func LoadCertificates(pairs ...KeyPair) (*Certificates, error) {
-	if len(pairs) == 0 {
-		return nil, errors.New("stream: no certificate files were given")
-	}
-	c := &Certificates{pairs: slices.Clone(pairs), suites: suites, minVersion: tls.VersionTLS12}
-	if err := c.Reload(); err != nil {
-		return nil, err
-	}
-	return c, nil
-}
-
 // NewCertificates serves at least one pair. Clients get the first if they request no name, or a name
 // that no certificate covers.
 func NewCertificates(pairs ...LoadedPair) *Certificates {
@@ -75,42 +58,22 @@ func NewCertificates(pairs ...LoadedPair) *Certificates {
 
 // SetLoaded replaces the pairs from the next Reload on. It must not run at the same time as Reload.
 func (c *Certificates) SetLoaded(pairs ...LoadedPair) {
-	c.pairs = nil
 	c.loaded = slices.Clone(pairs)
 }
-
-// SetPairs replaces the files that the next Reload reads. There must be at least one pair. It must not
-// run at the same time as Reload.
-//
-// Deprecated: Use SetLoaded.
-func (c *Certificates) SetPairs(pairs ...KeyPair) { c.pairs = slices.Clone(pairs) }
 
 // SetMinVersion sets the lowest TLS version, such as tls.VersionTLS13, from the next Reload on. It must
 // not run at the same time as Reload.
 func (c *Certificates) SetMinVersion(version uint16) { c.minVersion = version }
 
-// Reload reads the files again. Later handshakes use the new certificates. If one of them is
-// faulty, all stay as they are. For the authorities of clients see AllowClients. The error names
-// all faulty files.
+// Reload reads the authorities of clients again (see AllowClients), and applies them, the pairs of SetLoaded
+// and all settings to later handshakes.
 func (c *Certificates) Reload() error {
-	var loaded []LoadedPair
-	var faults []error
-	for _, p := range c.pairs {
-		cert, err := tls.LoadX509KeyPair(p.Cert, p.Key)
-		if err != nil {
-			faults = append(faults, fmt.Errorf("certificate %s, key %s: %w", p.Cert, p.Key, err))
-			continue
-		}
-		loaded = append(loaded, LoadedPair{KeyPair: p, Certificate: cert})
-	}
-	if len(faults) == 0 && len(loaded) > 0 {
-		c.loaded = loaded
-	}
-	if err := c.reloadClients(); err != nil {
-		faults = append(faults, fmt.Errorf("certificate authorities of clients: %w", err))
-	}
+	err := c.reloadClients()
 	c.publish()
-	return errors.Join(faults...)
+	if err != nil {
+		return fmt.Errorf("certificate authorities of clients: %w", err)
+	}
+	return nil
 }
 
 // publish applies the loaded certificates and all settings to later handshakes.

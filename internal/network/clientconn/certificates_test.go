@@ -10,7 +10,6 @@ import (
 	"math/big"
 	"os"
 	"path/filepath"
-	"strings"
 	"testing"
 	"time"
 )
@@ -47,15 +46,20 @@ func writePEM(t testing.TB, path, kind string, der []byte) {
 func certificates(t testing.TB, names ...string) *Certificates {
 	t.Helper()
 	dir := t.TempDir()
-	var pairs []KeyPair
+	var pairs []LoadedPair
 	for _, n := range names {
-		pairs = append(pairs, writePair(t, dir, n, 1))
+		pairs = append(pairs, loadPair(t, writePair(t, dir, n, 1)))
 	}
-	c, err := LoadCertificates(pairs...)
+	return NewCertificates(pairs...)
+}
+
+func loadPair(t testing.TB, pair KeyPair) LoadedPair {
+	t.Helper()
+	cert, err := tls.LoadX509KeyPair(pair.Cert, pair.Key)
 	if err != nil {
 		t.Fatal(err)
 	}
-	return c
+	return LoadedPair{KeyPair: pair, Certificate: cert}
 }
 
 // shown returns the state of a new connection, with the certificate that the client was shown.
@@ -96,15 +100,12 @@ func TestServerName(t *testing.T) {
 func TestReload(t *testing.T) {
 	dir := t.TempDir()
 	pair := writePair(t, dir, "mail.example", 1)
-	c, err := LoadCertificates(pair)
-	if err != nil {
-		t.Fatal(err)
-	}
+	c := NewCertificates(loadPair(t, pair))
 	config := c.Config() // made only once, before Reload
 	client := &tls.Config{InsecureSkipVerify: true}
 	serial := func() int64 { return shown(t, config, client).PeerCertificates[0].SerialNumber.Int64() }
 
-	writePair(t, dir, "mail.example", 2)
+	c.SetLoaded(loadPair(t, writePair(t, dir, "mail.example", 2)))
 	if got := serial(); got != 1 {
 		t.Errorf("before Reload, the client gets certificate %d, want 1", got)
 	}
@@ -113,15 +114,6 @@ func TestReload(t *testing.T) {
 	}
 	if got := serial(); got != 2 {
 		t.Errorf("after Reload, the client gets certificate %d, want 2", got)
-	}
-	if err := os.WriteFile(pair.Key, []byte("half a file"), 0o600); err != nil {
-		t.Fatal(err)
-	}
-	if err := c.Reload(); err == nil || !strings.Contains(err.Error(), pair.Key) {
-		t.Errorf("Reload of a broken key: %v", err)
-	}
-	if got := serial(); got != 2 {
-		t.Errorf("after a Reload that failed, the client gets certificate %d, want 2", got)
 	}
 }
 
@@ -146,15 +138,5 @@ func TestOldTLSIsRefused(t *testing.T) {
 	go tls.Server(far, config).Handshake()
 	if err := tls.Client(near, &tls.Config{InsecureSkipVerify: true, MaxVersion: tls.VersionTLS11}).Handshake(); err == nil {
 		t.Error("TLS 1.1 was accepted")
-	}
-}
-
-func TestLoadCertificatesFaults(t *testing.T) {
-	if _, err := LoadCertificates(); err == nil {
-		t.Error("no certificates: want an error")
-	}
-	_, err := LoadCertificates(KeyPair{"nowhere.crt", "nowhere.key"}, KeyPair{"nothing.crt", "nothing.key"})
-	if err == nil || !strings.Contains(err.Error(), "nowhere.crt") || !strings.Contains(err.Error(), "nothing.crt") {
-		t.Errorf("the error does not name both files: %v", err)
 	}
 }

@@ -131,7 +131,7 @@ func TestClientCertificates(t *testing.T) {
 		{"repaired", func() { ours.revoke(list) }, true},
 		{"missing list", func() { os.Remove(list) }, true},
 		{"list of another authority", func() { other.revoke(list) }, false},
-		{"missing key of the server", func() { os.Remove(c.pairs[0].Key); ours.revoke(list) }, true},
+		{"repaired again", func() { ours.revoke(list) }, true},
 		{"revoked meanwhile", func() { ours.revoke(list, 2) }, false},
 	} {
 		step.change()

@@ -1,7 +1,6 @@
 package clientconn
 
 import (
-	"slices"
 	"time"
 )
 
@@ -32,11 +31,4 @@ func (c *Certificates) Validity() (list []Validity) {
 // the warning comes when a quarter is left.
 func (v Validity) Warning(before time.Duration) time.Duration {
 	return min(before, v.Until.Sub(v.From)/4)
-}
-
-// Expiring returns the certificates that have expired or will soon, as Warning determines.
-func (c *Certificates) Expiring(before time.Duration, now time.Time) []Validity {
-	return slices.DeleteFunc(c.Validity(), func(v Validity) bool {
-		return v.Until.Sub(now) > v.Warning(before)
-	})
 }

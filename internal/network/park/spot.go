@@ -227,10 +227,6 @@ func (s *Spot) takeInput() bool {
 	return false
 }
 
-// Parked reports whether the connection has no owner. Any goroutine may call it, but the answer may
-// already be outdated when it returns.
-func (s *Spot) Parked() bool { return s.state.Load()&parked != 0 }
-
 // start calls wake on another goroutine. A Spot without a socket gets a new goroutine each time, so
 // that none is left at the end of a testing/synctest bubble.
 func (s *Spot) start(why Reason) {

@@ -1,6 +1,6 @@
 // Package clientcommand tells a store that a client's command waits for a call. A backend gets more time for
-// such calls than for the node's own. The command travels in the context, because the methods of
-// mailstore.Store are released.
+// such calls than for the node's own. The command travels in the context, because it also cancels the
+// calls.
 package clientcommand
 
 import (

@@ -159,9 +159,16 @@ func TestRefusalEndsOutage(t *testing.T) {
 // and found again soon.
 func TestBackOff(t *testing.T) {
 	bubble(t, nil, func(t *testing.T, f *backend, s *connpool.Server) {
+		isReachable := func() bool {
+			c, err := s.ConnectInBackground(t.Context(), "ada", secret)
+			if err == nil {
+				c.Close()
+			}
+			return err == nil
+		}
 		f.set(func() { f.down = true })
 		for range 60_000 {
-			s.Check()
+			isReachable()
 			later(10 * time.Millisecond)
 		}
 		// The pause grows from 0.25 s to 8 s in 6 steps. Each later pause takes 4 to 8 s.
@@ -170,7 +177,7 @@ func TestBackOff(t *testing.T) {
 		}
 		f.set(func() { f.down = false })
 		start := time.Now()
-		for !s.Reachable() {
+		for !isReachable() {
 			later(10 * time.Millisecond)
 		}
 		if d := time.Since(start); d > 16*time.Second {

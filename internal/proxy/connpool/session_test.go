@@ -100,9 +100,6 @@ func TestSessionOfOneClient(t *testing.T) {
 		c := logIn(t, s, secret)
 		inbox := c.startWatcher("INBOX")
 		inbox.expect(t, scheduler.None)
-		if c.session().Parallel() {
-			t.Error("Parallel is true with one connection")
-		}
 
 		command := c.lease()
 		later(time.Minute)
@@ -131,9 +128,6 @@ func TestSessionOfSeveralClients(t *testing.T) {
 		}
 		for _, l := range append(leases, l) {
 			l.Release()
-		}
-		if !c.session().Parallel() {
-			t.Error("Parallel is false with three connections")
 		}
 		later(time.Hour)
 		f.expectCounts(t, 1, 3)

@@ -177,10 +177,6 @@ func (c *Conn) Delimiter() string { return c.delimiter }
 // QResync reports whether QRESYNC is enabled. If so, expunges are reported as Vanished.
 func (c *Conn) QResync() bool { return c.qresync }
 
-// Skipped returns the number of unknown and invalid responses, and of unusable mailbox names, that
-// were ignored.
-func (c *Conn) Skipped() uint64 { return c.skipped }
-
 // Err returns why the connection has ended, or nil if it is usable. Any goroutine may call it.
 func (c *Conn) Err() error {
 	if !c.closed.Load() {

@@ -5,7 +5,6 @@ import (
 	"errors"
 	"fmt"
 	"strings"
-	"time"
 
 	"github.com/emersion/go-imap/v2"
 
@@ -85,23 +84,6 @@ func CodeOf(err error) imap.ResponseCode {
 	return ""
 }
 
-// A Reason is the reason for a refusal, found in the server's text. Many servers send no response
-// code, or a misleading one, because RFC 5530 defined the codes late.
-type Reason uint8
-
-// Reasons for a refusal.
-const (
-	Unclear            Reason = iota // the text gives no known reason
-	Temporary                        // something behind the server has failed
-	Throttled                        // too many requests of this user
-	TooManyConnections               // the user's limit of connections is reached
-	Locked                           // another program uses the mailbox
-	NonExistent                      // the mailbox does not exist
-	WrongCredentials                 // wrong user name or password
-	Outdated                         // the server cannot use the mailbox on this connection any more
-	Denied                           // the user lacks a right
-)
-
 // VerdictOf returns the meaning of the NO or BAD in err's tree. Of a BYE, only the code counts. For
 // other errors the result is zero.
 func VerdictOf(err error) refusal.Verdict {
@@ -134,7 +116,7 @@ func newStatusError(p *pending, s *status) *StatusError {
 }
 
 // ReasonOf returns the reason in the text of the NO or BAD in err's tree, or Unclear.
-func ReasonOf(err error) Reason { return Reason(VerdictOf(err).Reason) }
+func ReasonOf(err error) refusal.Reason { return VerdictOf(err).Reason }
 
 // ConnectionLimit reports whether a login was refused because the user has too many connections
 // (RFC 5530 §3).
@@ -144,9 +126,6 @@ func ConnectionLimit(err error) bool { return VerdictOf(err).Scope == refusal.Co
 // returns false for temporary errors. If the refusal has no response code, the server's text must
 // say that the credentials are wrong.
 func LoginRefused(err error) bool { return VerdictOf(err).Scope == refusal.Secret }
-
-// SuggestedBackoff returns how long the server wants to get no requests, or 0 if it gives no time.
-func (e *StatusError) SuggestedBackoff() time.Duration { return VerdictOf(e).RetryAfter }
 
 // IgnoreRefusal returns nil for a server's NO or BAD to an optional command, otherwise err.
 func IgnoreRefusal(err error) error {

@@ -21,9 +21,6 @@ func (l *Literal) Size() int64 { return l.size }
 // §4.3).
 func (l *Literal) Binary() bool { return l.binary }
 
-// Left returns the number of unread octets.
-func (l *Literal) Left() int64 { return l.left }
-
 // Read implements io.Reader. It returns io.EOF after Size octets. If the connection ends earlier,
 // it returns the connection's error.
 func (l *Literal) Read(p []byte) (int, error) {

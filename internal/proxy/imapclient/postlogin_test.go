@@ -46,7 +46,7 @@ func TestPostLoginRefusal(t *testing.T) {
 			if answer.Code != imap.ResponseCodeAlert || answer.Text != c.want {
 				t.Errorf("got %v, want the ALERT %q", answer, c.want)
 			}
-			if imapclient.LoginRefused(err) || imapclient.ConnectionLimit(err) || imapclient.ReasonOf(err) != imapclient.Unclear {
+			if imapclient.LoginRefused(err) || imapclient.ConnectionLimit(err) || imapclient.ReasonOf(err) != refusal.Unclear {
 				t.Errorf("the words of %v have got a meaning", err)
 			}
 		})

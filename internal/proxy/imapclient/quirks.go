@@ -149,7 +149,7 @@ func (c *Conn) isLast(p *pending) bool { return p == c.pending[len(c.pending)-1]
 // retriesOnce is retriesBasic for a NO without a reason to one of the commands that open a mailbox. It may
 // concern only this mailbox, so the server's next command has its extensions again.
 func (c *Conn) retriesOnce(p *pending, e *StatusError) (retries bool) {
-	if e.Code != "" || ReasonOf(e) != Unclear {
+	if e.Code != "" || ReasonOf(e) != refusal.Unclear {
 		return false
 	}
 	switch cmd := p.cmd.(type) {
@@ -199,7 +199,7 @@ func (c *Conn) passwordLogin(a Auth) error {
 		return err
 	}
 	// Exchange has the same words for a wrong password and for a mechanism that is switched off.
-	vague := e.Code == "" && (ReasonOf(e) == Unclear || strings.HasPrefix(e.Text, "AUTHENTICATE failed")) && !d.plainWorks.Load()
+	vague := e.Code == "" && (ReasonOf(e) == refusal.Unclear || strings.HasPrefix(e.Text, "AUTHENTICATE failed")) && !d.plainWorks.Load()
 	if !vague && !refusesSyntax(e) && e.Code != imap.ResponseCodeCannot {
 		return err
 	}

@@ -10,7 +10,6 @@ import (
 	"time"
 
 	"github.com/starling-mail/starling/internal/proxy/connpool"
-	"github.com/starling-mail/starling/internal/proxy/contract"
 	"github.com/starling-mail/starling/internal/proxy/upstream"
 	"github.com/starling-mail/starling/internal/testsupport/testwait"
 	"github.com/starling-mail/starling/mailbox"
@@ -237,6 +236,6 @@ func TestNewAddressBesideStalledClient(t *testing.T) {
 func (u *roamingUser) latestTracker() mailbox.ID {
 	n := u.cluster.nodes[0]
 	credential := n.latestCredential()
-	remote := n.store.Traits(upstream.AccountID(backendName, u.secret.user)).Remote
-	return contract.MailboxesOf(remote, credential).TrackedID(n.mailboxID(credential, u.secret.user, "INBOX"))
+	remote := n.store.Traits(upstream.AccountID(backendName, u.secret.user), credential).Backend
+	return remote.TrackedID(n.mailboxID(credential, u.secret.user, "INBOX"))
 }

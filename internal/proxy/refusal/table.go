@@ -51,7 +51,7 @@ var codes = map[imap.ResponseCode]meaning{
 // misleading one, because RFC 5530 defined the codes late.
 type Reason uint8
 
-// The reasons. Their values are those of imapclient.Reason, which is released.
+// The reasons.
 const (
 	Unclear            Reason = iota // the text gives no known reason
 	Temporary                        // something behind the server has failed

@@ -10,6 +10,7 @@ import (
 	"github.com/emersion/go-imap/v2"
 
 	"github.com/starling-mail/starling/internal/proxy/imapclient"
+	"github.com/starling-mail/starling/internal/proxy/refusal"
 	"github.com/starling-mail/starling/mailbox"
 )
 
@@ -316,7 +317,7 @@ func (p *statusPoll) askStatus(ctx context.Context, c *imapclient.Conn, names []
 	for i, name := range names {
 		answer := &answers[i]
 		switch {
-		case imapclient.ReasonOf(answer.Err) == imapclient.Throttled:
+		case imapclient.ReasonOf(answer.Err) == refusal.Throttled:
 			return &mailbox.Error{Kind: mailbox.Limit, Op: "poll mailboxes", Err: answer.Err}
 		case answer.Err == nil && answer.Data.Has != 0:
 			p.found[name] = &answer.Data

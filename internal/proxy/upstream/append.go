@@ -7,7 +7,6 @@ import (
 
 	"github.com/starling-mail/starling/internal/mailstore"
 	"github.com/starling-mail/starling/internal/proxy/connpool"
-	"github.com/starling-mail/starling/internal/proxy/contract"
 	"github.com/starling-mail/starling/internal/proxy/imapclient"
 	"github.com/starling-mail/starling/mailbox"
 )
@@ -18,16 +17,16 @@ const appendOp = "append"
 // Each takes a round trip, during which the client gets no answers.
 const maxWaitingAppends = 8
 
-// Append implements mailstore.Messages. It accepts several messages only if the server has
+// Append implements mailstore.Writer. It accepts several messages only if the server has
 // MULTIAPPEND (RFC 3502).
-func (s *Store) Append(ctx context.Context, id mailbox.ID, messages []mailstore.Incoming) (mailstore.Appended, error) {
-	result := s.appendAll(ctx, []contract.AppendRequest{{To: id, Messages: messages}})[0]
+func (s writer) Append(ctx context.Context, id mailbox.ID, messages []mailstore.Incoming) (mailstore.Appended, error) {
+	result := s.appendAll(ctx, []mailstore.AppendRequest{{To: id, Messages: messages}})[0]
 	return result.Value, result.Err
 }
 
-// AppendAll implements contract.Batcher. It does not use MULTIAPPEND, where one refusal would concern all.
-func (r remote) AppendAll(ctx context.Context, requests []contract.AppendRequest) []contract.Result[mailstore.Appended] {
-	return r.store.appendAll(r.context(ctx), requests)
+// AppendAll implements mailstore.Batcher. It does not use MULTIAPPEND, where one refusal would concern all.
+func (r remote) AppendAll(ctx context.Context, selected mailbox.ID, requests []mailstore.AppendRequest) []mailstore.Result[mailstore.Appended] {
+	return writer{r.store, selected}.appendAll(r.context(ctx), requests)
 }
 
 // An upload is one APPEND.
@@ -39,7 +38,7 @@ type upload struct {
 	command  *imapclient.Append
 }
 
-func (s *Store) newUpload(ctx context.Context, r contract.AppendRequest) (*upload, error) {
+func (s *Store) newUpload(ctx context.Context, r mailstore.AppendRequest) (*upload, error) {
 	b, err := s.box(ctx, r.To, appendOp)
 	if err != nil {
 		return nil, err
@@ -65,13 +64,13 @@ type uploadBatch struct {
 	reported *box // whose watcher has got the server's report of the new messages; may be nil
 }
 
-func (s *Store) appendAll(ctx context.Context, requests []contract.AppendRequest) []contract.Result[mailstore.Appended] {
+func (s writer) appendAll(ctx context.Context, requests []mailstore.AppendRequest) []mailstore.Result[mailstore.Appended] {
 	first, err := s.newUpload(ctx, requests[0])
 	if err != nil {
-		return contract.Failure[mailstore.Appended](err)
+		return mailstore.Failure[mailstore.Appended](err)
 	}
 	sess := first.box.session
-	batch := &uploadBatch{sideWrite: s.newSideWrite(ctx, sess), uploads: []*upload{first}}
+	batch := &uploadBatch{sideWrite: s.newSideWrite(sess, s.selected), uploads: []*upload{first}}
 	batch.target = first.box.name
 	for _, request := range requests[1:] {
 		u, err := s.newUpload(ctx, request)
@@ -96,10 +95,10 @@ func (s *Store) appendAll(ctx context.Context, requests []contract.AppendRequest
 		},
 	})
 	if err != nil {
-		return contract.Failure[mailstore.Appended](err)
+		return mailstore.Failure[mailstore.Appended](err)
 	}
 
-	results := make([]contract.Result[mailstore.Appended], len(batch.uploads))
+	results := make([]mailstore.Result[mailstore.Appended], len(batch.uploads))
 	doubtful := doubtfulWrites{}
 	for i, u := range batch.uploads {
 		err := Fault(appendOp, u.command.Err, true)

@@ -67,9 +67,10 @@ func (b *box) maxMessages() uint32 {
 // A changeSource answers trackers' questions about the changes of one mailbox. With a nativeSource
 // the server numbers the changes, and with a mirrorSource the mailbox's watcher.
 type changeSource interface {
-	// snapshot and changesSince work like Snapshot and ChangesSince of mailstore.Mailboxes.
-	snapshot(ctx context.Context) (*mailstore.Snapshot, error)
-	changesSince(ctx context.Context, since mailbox.ModSeq) (*mailbox.Change, bool, error)
+	// snapshot and changesSince work like Snapshot and ChangesSince of mailstore.Mailboxes. client is nil
+	// unless they serve the SELECT of a client.
+	snapshot(ctx context.Context, client *clientSelect) (*mailstore.Snapshot, error)
+	changesSince(ctx context.Context, since mailbox.ModSeq, client *clientSelect) (*mailbox.Change, bool, error)
 	// page works like Page of mailstore.Messages, but reads only flags.
 	page(ctx context.Context, uids imap.UIDSet, limit int, p *mailstore.Page) error
 	// applyEffect turns the effect of a client's command into a Change for everybody. It returns

@@ -34,8 +34,9 @@
 //
 // The commands of clients:
 //
-//	remote.go                          the steps that the IMAP server leaves to the backend
-//	opening.go, rights.go              SELECT and EXAMINE
+//	remote.go                          mailstore.Backend, which the IMAP server calls
+//	clientselect.go, opening.go        SELECT and EXAMINE
+//	rights.go                          the rights that their answers show
 //	list.go, mailboxes.go, quota.go    LIST, STATUS and GETQUOTAROOT
 //	statusbatch.go                     several STATUS at once
 //	mailboxchanges.go, rename.go       CREATE, DELETE, SUBSCRIBE and RENAME
@@ -47,7 +48,7 @@
 //	expunge.go                         EXPUNGE and CLOSE
 //	transfer*.go, destination.go       COPY and MOVE
 //	passon.go                          all other commands
-//	write.go, sidewrite.go             the connection and the retries of a write
+//	write.go, writer.go, sidewrite.go  the connection and the retries of a write
 //	stayopen.go                        keeps the client's mailbox selected
 //	effect.go, appended.go, resync.go  the Change of a write
 //

@@ -12,8 +12,9 @@ import (
 	"github.com/emersion/go-imap/v2"
 
 	"github.com/starling-mail/starling/internal/format/imapwire"
-	"github.com/starling-mail/starling/internal/proxy/contract"
+	"github.com/starling-mail/starling/internal/mailstore"
 	"github.com/starling-mail/starling/internal/proxy/imapclient"
+	"github.com/starling-mail/starling/internal/proxy/refusal"
 	"github.com/starling-mail/starling/mailbox"
 )
 
@@ -52,7 +53,7 @@ func clientFault(op string, err error) error {
 func refused(op string, kind mailbox.Kind, e *imapclient.StatusError, err error) error {
 	out := &mailbox.Error{Kind: kind, Op: op, Err: err}
 	if e.Type == imap.StatusResponseTypeBad {
-		out.Err = contract.BadAnswer{Err: err}
+		out.Err = mailstore.BadAnswer{Err: err}
 	}
 	if e.Type == imap.StatusResponseTypeNo {
 		out.Text = oneLine(e.Text)
@@ -149,7 +150,7 @@ func (e concealedAnswer) ServerText() string { return e.text }
 
 // loginRefusal returns the error for a login that has failed because of cause.
 func loginRefusal(cause error) error {
-	meaning := refusal(cause)
+	meaning := meaningOfRefusal(cause)
 	e, answered := errors.AsType[*imapclient.StatusError](cause)
 	_, hasAnswer := errors.AsType[*imapclient.StatusError](meaning)
 	if !answered || hasAnswer {
@@ -210,12 +211,12 @@ func isInbox(name string) bool { return strings.EqualFold(name, mailbox.Inbox) }
 // the text gives a reason.
 func unexplained(err error) bool {
 	e, ok := errors.AsType[*imapclient.StatusError](err)
-	return ok && (e.Code == "" || e.Code == imap.ResponseCodeAlert) && imapclient.ReasonOf(e) == imapclient.Unclear
+	return ok && (e.Code == "" || e.Code == imap.ResponseCodeAlert) && imapclient.ReasonOf(e) == refusal.Unclear
 }
 
 // partial reports whether the server may have refused a FETCH only because of some of its messages.
 func partial(err error) bool {
 	e, ok := errors.AsType[*imapclient.StatusError](err)
 	return ok && e.Type == imap.StatusResponseTypeNo && !imapclient.Transient(e) && e.Code != imap.ResponseCodeUnknownCTE &&
-		imapclient.ReasonOf(e) != imapclient.Outdated && statusKind(e) != mailbox.NoPerm
+		imapclient.ReasonOf(e) != refusal.Outdated && statusKind(e) != mailbox.NoPerm
 }

@@ -11,6 +11,7 @@ import (
 	"github.com/emersion/go-imap/v2"
 
 	"github.com/starling-mail/starling/internal/proxy/imapclient"
+	"github.com/starling-mail/starling/internal/proxy/refusal"
 	"github.com/starling-mail/starling/mailbox"
 )
 
@@ -18,53 +19,53 @@ import (
 func TestRefusalReasons(t *testing.T) {
 	for _, c := range []struct {
 		server, command, code, text string
-		means                       imapclient.Reason
+		means                       refusal.Reason
 		kind                        mailbox.Kind
 	}{
-		{"Gmail", "LOGIN", "ALERT", "Too many simultaneous connections. (Failure)", imapclient.TooManyConnections, mailbox.Limit},
-		{"Gmail", "LOGIN", "ALERT", "Invalid credentials (Failure)", imapclient.WrongCredentials, mailbox.Unavailable},
-		{"Gmail", "AUTHENTICATE", "AUTHENTICATIONFAILED", "Invalid credentials (Failure)", imapclient.WrongCredentials, mailbox.Unavailable},
-		{"Gmail", "LOGIN", "ALERT", "Application-specific password required: https://support.google.com/accounts/answer/185833 (Failure)", imapclient.WrongCredentials, mailbox.Unavailable},
-		{"Gmail", "LOGIN", "ALERT", "Please log in via your web browser: https://support.google.com/mail/accounts/answer/78754 (Failure)", imapclient.Temporary, mailbox.Unavailable},
-		{"Gmail", "SELECT", "ALERT", "Account exceeded command or bandwidth limits. (Failure)", imapclient.Throttled, mailbox.Limit},
-		{"Gmail", "UID FETCH", "OVERQUOTA", "Account exceeded command or bandwidth limits.", imapclient.Throttled, mailbox.Limit},
-		{"Gmail", "SELECT", "", "System Error (Failure)", imapclient.Temporary, mailbox.Unavailable},
-		{"Gmail", "SELECT", "NONEXISTENT", "Unknown Mailbox: x (Failure)", imapclient.NonExistent, mailbox.NonExistent},
-		{"Gmail", "SELECT", "", "Unknown Mailbox: x (now in authenticated state) (Failure)", imapclient.NonExistent, mailbox.NonExistent},
-		{"Exchange", "STATUS", "", "Server Unavailable. 15", imapclient.Temporary, mailbox.Unavailable},
-		{"Exchange", "UID FETCH", "", "Request is throttled. Suggested Backoff Time: 299961 milliseconds", imapclient.Throttled, mailbox.Limit},
-		{"Exchange", "LOGIN", "", "LOGIN failed.", imapclient.WrongCredentials, mailbox.Unavailable},
-		{"Exchange", "AUTHENTICATE", "", "AUTHENTICATE failed.", imapclient.WrongCredentials, mailbox.Unavailable},
-		{"Exchange", "SELECT", "", "User is authenticated but not connected.", imapclient.Temporary, mailbox.Unavailable},
-		{"Exchange", "SELECT", "", "x doesn't exist.", imapclient.NonExistent, mailbox.NonExistent},
-		{"Yahoo", "SELECT", "LIMIT", "SELECT Rate limit hit.", imapclient.Throttled, mailbox.Limit},
-		{"Yahoo", "UID FETCH", "UNAVAILABLE", "UID FETCH Server error while fetching messages", imapclient.Temporary, mailbox.Unavailable},
-		{"Yahoo", "UID FETCH", "TEMPFAIL", "UID FETCH Temporary failure on server [CODE: WBL]", imapclient.Temporary, mailbox.Unavailable},
-		{"iCloud", "UID FETCH", "", "Service temporarily unavailable", imapclient.Temporary, mailbox.Unavailable},
-		{"Mailo", "APPEND", "", "Temporary unavailable", imapclient.Temporary, mailbox.Unavailable},
-		{"QQ", "LOGIN", "", "Login fail. Account is abnormal, service is not open, password is incorrect, login frequency limited, or system is busy.", imapclient.Temporary, mailbox.Unavailable},
-		{"Dovecot", "LOGIN", "UNAVAILABLE", "Maximum number of connections from user+IP exceeded (mail_max_userip_connections=16)", imapclient.TooManyConnections, mailbox.Unavailable},
-		{"Dovecot", "LOGIN", "UNAVAILABLE", "Temporary authentication failure. [host:2026-01-01 00:00:00]", imapclient.Temporary, mailbox.Unavailable},
-		{"Dovecot", "SELECT", "", "Mailbox doesn't exist: x (0.001 + 0.000 secs).", imapclient.NonExistent, mailbox.NonExistent},
-		{"Courier", "LOGIN", "", "Login failed.", imapclient.WrongCredentials, mailbox.Unavailable},
-		{"Courier", "SELECT", "", "Unable to open this mailbox.", imapclient.Unclear, mailbox.Unavailable},
-		{"Cyrus", "SELECT", "", "Mailbox does not exist", imapclient.NonExistent, mailbox.NonExistent},
-		{"Cyrus", "SELECT", "", "Permission denied", imapclient.Denied, mailbox.NoPerm},
-		{"any", "LOGIN", "", "Your account is blocked", imapclient.Unclear, mailbox.Cannot},
-		{"Cyrus", "LOGIN", "", "Login failed: generic failure", imapclient.Temporary, mailbox.Unavailable},
-		{"any", "LOGIN", "", "no", imapclient.Unclear, mailbox.Cannot},
-		{"any", "CREATE", "", "Invalid mailbox name", imapclient.Unclear, mailbox.Cannot},
-		{"any", "APPEND", "", "Mailbox is locked", imapclient.Locked, mailbox.InUse},
+		{"Gmail", "LOGIN", "ALERT", "Too many simultaneous connections. (Failure)", refusal.TooManyConnections, mailbox.Limit},
+		{"Gmail", "LOGIN", "ALERT", "Invalid credentials (Failure)", refusal.WrongCredentials, mailbox.Unavailable},
+		{"Gmail", "AUTHENTICATE", "AUTHENTICATIONFAILED", "Invalid credentials (Failure)", refusal.WrongCredentials, mailbox.Unavailable},
+		{"Gmail", "LOGIN", "ALERT", "Application-specific password required: https://support.google.com/accounts/answer/185833 (Failure)", refusal.WrongCredentials, mailbox.Unavailable},
+		{"Gmail", "LOGIN", "ALERT", "Please log in via your web browser: https://support.google.com/mail/accounts/answer/78754 (Failure)", refusal.Temporary, mailbox.Unavailable},
+		{"Gmail", "SELECT", "ALERT", "Account exceeded command or bandwidth limits. (Failure)", refusal.Throttled, mailbox.Limit},
+		{"Gmail", "UID FETCH", "OVERQUOTA", "Account exceeded command or bandwidth limits.", refusal.Throttled, mailbox.Limit},
+		{"Gmail", "SELECT", "", "System Error (Failure)", refusal.Temporary, mailbox.Unavailable},
+		{"Gmail", "SELECT", "NONEXISTENT", "Unknown Mailbox: x (Failure)", refusal.NonExistent, mailbox.NonExistent},
+		{"Gmail", "SELECT", "", "Unknown Mailbox: x (now in authenticated state) (Failure)", refusal.NonExistent, mailbox.NonExistent},
+		{"Exchange", "STATUS", "", "Server Unavailable. 15", refusal.Temporary, mailbox.Unavailable},
+		{"Exchange", "UID FETCH", "", "Request is throttled. Suggested Backoff Time: 299961 milliseconds", refusal.Throttled, mailbox.Limit},
+		{"Exchange", "LOGIN", "", "LOGIN failed.", refusal.WrongCredentials, mailbox.Unavailable},
+		{"Exchange", "AUTHENTICATE", "", "AUTHENTICATE failed.", refusal.WrongCredentials, mailbox.Unavailable},
+		{"Exchange", "SELECT", "", "User is authenticated but not connected.", refusal.Temporary, mailbox.Unavailable},
+		{"Exchange", "SELECT", "", "x doesn't exist.", refusal.NonExistent, mailbox.NonExistent},
+		{"Yahoo", "SELECT", "LIMIT", "SELECT Rate limit hit.", refusal.Throttled, mailbox.Limit},
+		{"Yahoo", "UID FETCH", "UNAVAILABLE", "UID FETCH Server error while fetching messages", refusal.Temporary, mailbox.Unavailable},
+		{"Yahoo", "UID FETCH", "TEMPFAIL", "UID FETCH Temporary failure on server [CODE: WBL]", refusal.Temporary, mailbox.Unavailable},
+		{"iCloud", "UID FETCH", "", "Service temporarily unavailable", refusal.Temporary, mailbox.Unavailable},
+		{"Mailo", "APPEND", "", "Temporary unavailable", refusal.Temporary, mailbox.Unavailable},
+		{"QQ", "LOGIN", "", "Login fail. Account is abnormal, service is not open, password is incorrect, login frequency limited, or system is busy.", refusal.Temporary, mailbox.Unavailable},
+		{"Dovecot", "LOGIN", "UNAVAILABLE", "Maximum number of connections from user+IP exceeded (mail_max_userip_connections=16)", refusal.TooManyConnections, mailbox.Unavailable},
+		{"Dovecot", "LOGIN", "UNAVAILABLE", "Temporary authentication failure. [host:2026-01-01 00:00:00]", refusal.Temporary, mailbox.Unavailable},
+		{"Dovecot", "SELECT", "", "Mailbox doesn't exist: x (0.001 + 0.000 secs).", refusal.NonExistent, mailbox.NonExistent},
+		{"Courier", "LOGIN", "", "Login failed.", refusal.WrongCredentials, mailbox.Unavailable},
+		{"Courier", "SELECT", "", "Unable to open this mailbox.", refusal.Unclear, mailbox.Unavailable},
+		{"Cyrus", "SELECT", "", "Mailbox does not exist", refusal.NonExistent, mailbox.NonExistent},
+		{"Cyrus", "SELECT", "", "Permission denied", refusal.Denied, mailbox.NoPerm},
+		{"any", "LOGIN", "", "Your account is blocked", refusal.Unclear, mailbox.Cannot},
+		{"Cyrus", "LOGIN", "", "Login failed: generic failure", refusal.Temporary, mailbox.Unavailable},
+		{"any", "LOGIN", "", "no", refusal.Unclear, mailbox.Cannot},
+		{"any", "CREATE", "", "Invalid mailbox name", refusal.Unclear, mailbox.Cannot},
+		{"any", "APPEND", "", "Mailbox is locked", refusal.Locked, mailbox.InUse},
 	} {
 		e := &imapclient.StatusError{Command: c.command, Type: imap.StatusResponseTypeNo, Code: imap.ResponseCode(c.code), Text: c.text}
 		if got, kind := imapclient.ReasonOf(e), statusKind(e); got != c.means || kind != c.kind {
 			t.Errorf("%s says %q: reason %d, %v; want %d, %v", c.server, e, got, kind, c.means, c.kind)
 		}
 		login := c.command == "LOGIN" || c.command == "AUTHENTICATE"
-		same(t, "refused: "+c.text, imapclient.LoginRefused(e), login && c.means == imapclient.WrongCredentials)
-		same(t, "connection limit: "+c.text, imapclient.ConnectionLimit(e), c.means == imapclient.TooManyConnections)
+		same(t, "refused: "+c.text, imapclient.LoginRefused(e), login && c.means == refusal.WrongCredentials)
+		same(t, "connection limit: "+c.text, imapclient.ConnectionLimit(e), c.means == refusal.TooManyConnections)
 	}
-	same(t, "backoff", (&imapclient.StatusError{Text: "Request is throttled. Suggested Backoff Time: 299961 milliseconds"}).SuggestedBackoff(), 299961*time.Millisecond)
+	same(t, "backoff", imapclient.VerdictOf(&imapclient.StatusError{Text: "Request is throttled. Suggested Backoff Time: 299961 milliseconds"}).RetryAfter, 299961*time.Millisecond)
 }
 
 // TestFaultText: clients get the server's own text and its more specific codes. They get no text about

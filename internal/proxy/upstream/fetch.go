@@ -38,14 +38,8 @@ func (s *Store) newFetcher(caps imap.CapSet) *fetcher {
 	return &fetcher{find: s.readTarget, cache: s.cache, caps: caps, receiver: s}
 }
 
-// Fetch implements mailstore.Relay.
-func (f *fetcher) Fetch(ctx context.Context, box mailbox.ID, uids imap.UIDSet, items *imapwire.FetchItems) mailstore.Relayed {
-	return f.FetchAcross(ctx, box, uids, nil, items)
-}
-
-// FetchAcross is Fetch for a caller that knows gaps: UIDs without messages, which the commands to the
-// server may include.
-func (f *fetcher) FetchAcross(ctx context.Context, box mailbox.ID, uids, gaps imap.UIDSet, items *imapwire.FetchItems) mailstore.Relayed {
+// Fetch implements mailstore.Backend.
+func (f *fetcher) Fetch(ctx context.Context, box mailbox.ID, uids, gaps imap.UIDSet, items *imapwire.FetchItems) mailstore.Relayed {
 	return f.newAnswer(ctx, box, uids, gaps, items)
 }
 
@@ -98,7 +92,7 @@ type fetchAnswer struct {
 	incomplete incomplete
 }
 
-// AskFlags implements contract.Answer.
+// AskFlags implements mailstore.Backend.
 func (a *fetchAnswer) AskFlags() {
 	a.asksFlags = true
 	items := "UID FLAGS"
@@ -108,7 +102,7 @@ func (a *fetchAnswer) AskFlags() {
 	a.request.text = items + strings.TrimPrefix(a.request.text, "UID")
 }
 
-// Flags implements contract.Answer.
+// Flags implements mailstore.Backend.
 func (a *fetchAnswer) Flags() (flags mailbox.Flags, ok bool) {
 	return a.current.flags, a.current.hasFlags
 }

@@ -10,7 +10,6 @@ import (
 	"github.com/starling-mail/starling/internal/format/uidset"
 	"github.com/starling-mail/starling/internal/mailstore"
 	"github.com/starling-mail/starling/internal/proxy/connpool"
-	"github.com/starling-mail/starling/internal/proxy/contract"
 	"github.com/starling-mail/starling/internal/proxy/imapclient"
 	"github.com/starling-mail/starling/mailbox"
 )
@@ -29,10 +28,10 @@ type fetchBatch struct {
 	held      map[*fetchAnswer]int // the size of the early messages
 }
 
-// FetchAll implements contract.Batcher.
-func (r remote) FetchAll(ctx context.Context, id mailbox.ID, requests []contract.FetchRequest) ([]mailstore.Relayed, func()) {
+// FetchAll implements mailstore.Batcher.
+func (r remote) FetchAll(ctx context.Context, id mailbox.ID, requests []mailstore.FetchRequest) ([]mailstore.Relayed, func()) {
 	ctx = r.context(ctx)
-	f := r.store.newFetcher(r.store.Capabilities(r.id))
+	f := r.store.newFetcher(r.Capabilities())
 	b := &fetchBatch{held: map[*fetchAnswer]int{}}
 	var answers []mailstore.Relayed
 	var fetches []imapclient.Fetch

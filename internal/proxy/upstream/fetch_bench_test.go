@@ -92,7 +92,7 @@ func BenchmarkFetcherOne(b *testing.B) {
 			items := parseItems(b, fmt.Sprintf("BODY.PEEK[]<0.%d>", size))
 			buf := make([]byte, 32<<10)
 			for b.Loop() {
-				a := r.Fetch(b.Context(), inbox, one, items)
+				a := r.Fetch(b.Context(), inbox, one, nil, items)
 				if a.Next() != 7 {
 					b.Fatal("no message")
 				}
@@ -123,13 +123,13 @@ func BenchmarkEnvelopes(b *testing.B) {
 func benchFetcher(b *testing.B, r *reader, what string, use func(io.Reader)) {
 	all := imap.UIDSet{{Start: 1, Stop: 5000}}
 	items := parseItems(b, what)
-	a := r.Fetch(b.Context(), inbox, all, items)
+	a := r.Fetch(b.Context(), inbox, all, nil, items)
 	for b.Loop() {
 		for a.Next() == 0 {
 			if err := a.Close(); err != nil {
 				b.Fatal(err)
 			}
-			a = r.Fetch(b.Context(), inbox, all, items)
+			a = r.Fetch(b.Context(), inbox, all, nil, items)
 		}
 		item := a.Item()
 		if item == nil || item.Section == nil && len(item.Value) < 100 {

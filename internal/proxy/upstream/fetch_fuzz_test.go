@@ -35,7 +35,7 @@ func FuzzFetcher(f *testing.F) {
 			return ""
 		})
 		r := s.read(t)
-		a := r.Fetch(t.Context(), inbox, uidSet(1, 3), parseItems(t, what))
+		a := r.Fetch(t.Context(), inbox, uidSet(1, 3), nil, parseItems(t, what))
 		messages, whole := map[imap.UID]bool{}, true
 		for uid := a.Next(); uid != 0; uid = a.Next() {
 			if messages[uid] || uid > 3 {

@@ -87,7 +87,7 @@ func (r *reader) fetch(uids imap.UIDSet, what string) ([]string, error) {
 }
 
 func (r *reader) fetchItems(uids imap.UIDSet, items *imapwire.FetchItems) ([]string, error) {
-	a := r.Fetch(r.t.Context(), inbox, uids, items)
+	a := r.Fetch(r.t.Context(), inbox, uids, nil, items)
 	var lines []string
 	for uid := a.Next(); uid != 0; uid = a.Next() {
 		line := fmt.Sprintf("%d", uid)
@@ -370,7 +370,7 @@ func TestFetcherIsLeft(t *testing.T) {
 			return fmt.Sprintf("* 5 FETCH (UID 5 BODY[] {%d}\n%s)\n$ OK\n", c.size, strings.Repeat("x", 100_000))
 		})
 		r := s.read(t)
-		a := r.Fetch(t.Context(), inbox, uidSet(5, 9), parseItems(t, "BODY[]"))
+		a := r.Fetch(t.Context(), inbox, uidSet(5, 9), nil, parseItems(t, "BODY[]"))
 		if a.Next() != 5 {
 			t.Fatal("no message")
 		}
@@ -413,7 +413,7 @@ func TestFetcherHoldsNothing(t *testing.T) {
 	}()
 	r := readOn(t, &imapclient.Dialer{Addr: "mail.example.org:143", Security: imapclient.Plain, Limits: imapclient.DefaultLimits(), Timeouts: imapclient.DefaultTimeouts(),
 		Connect: func(context.Context, string, string) (net.Conn, error) { return near, nil }})
-	a := r.Fetch(t.Context(), inbox, uidSet(1, messages), parseItems(t, "BODY[]"))
+	a := r.Fetch(t.Context(), inbox, uidSet(1, messages), nil, parseItems(t, "BODY[]"))
 	read := int64(0)
 	for uid := a.Next(); uid != 0; uid = a.Next() {
 		if n, err := io.Copy(io.Discard, a.Item().Data); n != size || err != nil {
@@ -449,7 +449,7 @@ func TestSlowReaders(t *testing.T) {
 			p.session.Credential.Hold(&idleClient{})
 		}
 		for range slow {
-			a := r.Fetch(t.Context(), inbox, uidSet(1, 1), parseItems(t, "BODY[]"))
+			a := r.Fetch(t.Context(), inbox, uidSet(1, 1), nil, parseItems(t, "BODY[]"))
 			if uid := a.Next(); uid != 1 {
 				t.Errorf("message %d", uid)
 			}

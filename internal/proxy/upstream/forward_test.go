@@ -330,7 +330,7 @@ func TestNoFallbackToAnotherCredential(t *testing.T) {
 		if mailbox.KindOf(err) != mailbox.Unavailable {
 			t.Errorf("Lookup: got %v, want a temporary error", err)
 		}
-		_, err = store.Traits(account).Remote.Find(s.Context(), "INBOX", false)
+		_, err = store.Traits(account, nil).Backend.BeginSelect(false).Find(s.Context(), "INBOX")
 		if mailbox.KindOf(err) != mailbox.Unavailable {
 			t.Errorf("Find: got %v, want a temporary error", err)
 		}

@@ -121,7 +121,7 @@ func TestLateMessage(t *testing.T) {
 				id := s.lookup(mailbox.Inbox).ID
 				for range 3 { // later sessions use the tracker's data from the first one
 					l.server.set(func() { l.before, l.left = before, left })
-					v, err := trackers.Open(t.Context(), id, &liveSession{news: make(chan struct{}, 1)})
+					v, err := trackers.OpenAs(t.Context(), id, mailbox.AccountID{}, &liveSession{news: make(chan struct{}, 1)})
 					if err != nil {
 						t.Fatal(err)
 					}

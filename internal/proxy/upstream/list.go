@@ -13,6 +13,7 @@ import (
 	"github.com/starling-mail/starling/internal/mailstore"
 	"github.com/starling-mail/starling/internal/proxy/connpool"
 	"github.com/starling-mail/starling/internal/proxy/imapclient"
+	"github.com/starling-mail/starling/internal/proxy/refusal"
 	"github.com/starling-mail/starling/mailbox"
 )
 
@@ -51,12 +52,12 @@ func (s *Store) Names(ctx context.Context, account mailbox.AccountID) ([]mailsto
 	return s.list(ctx, account, listOptions{})
 }
 
-// NamesWithPrefix implements mailstore.PrefixLister.
+// NamesWithPrefix implements mailstore.Backend.
 func (r remote) NamesWithPrefix(ctx context.Context, prefix string) ([]mailstore.Info, error) {
 	return r.store.list(r.context(ctx), r.id, listOptions{prefix: portablePrefix(prefix)})
 }
 
-// MayLackModSeqs implements contract.ModSeqReporter.
+// MayLackModSeqs implements mailstore.Backend.
 func (r remote) MayLackModSeqs() bool {
 	if r.session == nil {
 		return false
@@ -221,7 +222,7 @@ func (l *listing) askStatus(ctx context.Context, c *imapclient.Conn, names []str
 	more = true
 	for i := range list {
 		st := &list[i]
-		if imapclient.ReasonOf(st.Err) == imapclient.Throttled {
+		if imapclient.ReasonOf(st.Err) == refusal.Throttled {
 			more = false
 		}
 		if st.Err == nil && st.Data.UIDValidity == 0 && more {

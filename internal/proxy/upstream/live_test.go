@@ -125,7 +125,7 @@ func (s *testNode) Snapshot(ctx context.Context, id mailbox.ID) (*mailstore.Snap
 	if err != nil {
 		return nil, err
 	}
-	return b.source.snapshot(ctx)
+	return b.source.snapshot(ctx, nil)
 }
 
 func (s *testNode) ChangesSince(ctx context.Context, id mailbox.ID, since mailbox.ModSeq) (*mailbox.Change, bool, error) {
@@ -133,7 +133,7 @@ func (s *testNode) ChangesSince(ctx context.Context, id mailbox.ID, since mailbo
 	if err != nil {
 		return nil, false, err
 	}
-	return b.source.changesSince(ctx, since)
+	return b.source.changesSince(ctx, since, nil)
 }
 
 func (s *testNode) Page(ctx context.Context, id mailbox.ID, uids imap.UIDSet, _ mailstore.Fields, limit int, p *mailstore.Page) error {
@@ -180,7 +180,7 @@ func (s *liveSession) Changed() {
 func (s *testNode) open(b *box) *liveSession {
 	s.t.Helper()
 	c := &liveSession{news: make(chan struct{}, 1)}
-	v, err := s.trackers.Open(s.t.Context(), b.ID, c)
+	v, err := s.trackers.OpenAs(s.t.Context(), b.ID, mailbox.AccountID{}, c)
 	if err != nil {
 		s.t.Fatal(err)
 	}
@@ -344,7 +344,7 @@ func TestSeenAtOnce(t *testing.T) {
 		b := node.box("INBOX")
 		inbox := node.open(b)
 		do(t, c, &imapclient.Select{Mailbox: "INBOX"})
-		fetcher := node.store.Traits(node.account).Relay
+		fetcher := node.store.Traits(node.account, nil).Backend
 		rng := rand.New(rand.NewPCG(5, 6))
 		want, n := flagsByUID{}, imap.UID(30)
 		if strings.HasSuffix(t.Name(), "/dovecot") || strings.HasSuffix(t.Name(), "/dovecot_without_mod-sequences") {
@@ -364,7 +364,7 @@ func TestSeenAtOnce(t *testing.T) {
 			}
 			inbox.becomes(t, want)
 
-			a := fetcher.Fetch(t.Context(), b.ID, imap.UIDSet{{Start: uid, Stop: uid}}, &imapwire.FetchItems{Envelope: true})
+			a := fetcher.Fetch(t.Context(), b.ID, imap.UIDSet{{Start: uid, Stop: uid}}, nil, &imapwire.FetchItems{Envelope: true})
 			if got := a.Next(); got != uid {
 				t.Errorf("message %d cannot be read", uid)
 			}

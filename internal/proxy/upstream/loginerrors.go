@@ -6,9 +6,9 @@ import (
 
 	"github.com/emersion/go-imap/v2"
 
-	"github.com/starling-mail/starling/internal/proxy/contract"
+	"github.com/starling-mail/starling/internal/mailstore"
 	"github.com/starling-mail/starling/internal/proxy/imapclient"
-	verdicts "github.com/starling-mail/starling/internal/proxy/refusal"
+	"github.com/starling-mail/starling/internal/proxy/refusal"
 	"github.com/starling-mail/starling/mailbox"
 )
 
@@ -19,8 +19,8 @@ var (
 	ErrExpired     = errors.New("password has expired") // EXPIRED
 )
 
-// refusal returns the error for a failed login, with the server's answer if the client should get it.
-func refusal(err error) error {
+// meaningOfRefusal returns the error for a failed login, with the server's answer if the client should get it.
+func meaningOfRefusal(err error) error {
 	if e, ok := errors.AsType[*mailbox.Error](err); ok && e.Kind == mailbox.NoPerm { // from a imapclient.TokenSource
 		return e
 	}
@@ -29,9 +29,9 @@ func refusal(err error) error {
 	if ok && e.Kind == mailbox.Unavailable && e.Code == "" && loginAnswer(err) != nil {
 		e.Code = string(imap.ResponseCodeUnavailable) // without a code, imapserver would replace the server's text
 	}
-	if ok && imapclient.VerdictOf(err).Scope == verdicts.PostLogin {
+	if ok && imapclient.VerdictOf(err).Scope == refusal.PostLogin {
 		e.Code = string(imap.ResponseCodeUnavailable) // Thunderbird and Horde take any other for a wrong password
-		return fmt.Errorf("%w; %w", refused, contract.ErrPostLoginRefusal)
+		return fmt.Errorf("%w; %w", refused, mailstore.ErrPostLoginRefusal)
 	}
 	return refused
 }

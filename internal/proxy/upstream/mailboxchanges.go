@@ -28,10 +28,10 @@ func (w *sideWrite) changeNames(ctx context.Context, op string, how repetition, 
 	})
 }
 
-// Create implements mailstore.Mailboxes. If the server accepts CREATE, but then gives no status of
+// Create implements mailstore.Writer. If the server accepts CREATE, but then gives no status of
 // the mailbox, the result has no ID. A delimiter at the end of the name reaches the server: with mbox
 // files, only such a name can have children (RFC 9051 §6.3.4).
-func (s *Store) Create(ctx context.Context, account mailbox.AccountID, name string, use []imap.MailboxAttr) (mailstore.Info, error) {
+func (s writer) Create(ctx context.Context, account mailbox.AccountID, name string, use []imap.MailboxAttr) (mailstore.Info, error) {
 	const op = "create mailbox"
 	sess := s.session(ctx, account)
 	if sess == nil {
@@ -48,7 +48,7 @@ func (s *Store) Create(ctx context.Context, account mailbox.AccountID, name stri
 	create := imapclient.Create{Mailbox: sess.serverName(name), Use: use}
 	st := imapclient.Status{Mailbox: create.Mailbox, Items: sess.statusItems()}
 	sent := false
-	w := s.newSideWrite(ctx, sess)
+	w := s.newSideWrite(sess, s.selected)
 	err = w.changeNames(ctx, op, atMostOnce, func(c *imapclient.Conn) []imapclient.Command {
 		sent = true
 		// Courier, whose delimiter is always ".", would end the connection.
@@ -97,9 +97,9 @@ func (sess *session) createdByName(serverName string) mailbox.Event {
 	return mailbox.Event{Kind: mailbox.EventCreated, Account: sess.id, Name: swapDelimiters(serverName, sess.delimiter)}
 }
 
-// Delete implements mailstore.Mailboxes. The server decides what happens to the mailboxes below the
+// Delete implements mailstore.Writer. The server decides what happens to the mailboxes below the
 // deleted one.
-func (s *Store) Delete(ctx context.Context, account mailbox.AccountID, name string) error {
+func (s writer) Delete(ctx context.Context, account mailbox.AccountID, name string) error {
 	const op = "delete mailbox"
 	sess := s.session(ctx, account)
 	if sess == nil {
@@ -110,7 +110,7 @@ func (s *Store) Delete(ctx context.Context, account mailbox.AccountID, name stri
 	}
 	// Lookup records the mailbox's ID, which the event about the deletion needs: sessions on other
 	// nodes know the mailbox only by its ID.
-	info, known := remote{store: s, session: sess}.Known(name, false)
+	info, known := remote{store: s.Store, session: sess}.Known(name, false)
 	var lookupErr error
 	if !known {
 		info, lookupErr = s.Lookup(ctx, account, name)
@@ -126,7 +126,7 @@ func (s *Store) Delete(ctx context.Context, account mailbox.AccountID, name stri
 	// An empty folder with \Noselect has no status, so the server decides whether the name exists.
 	b := s.knownBoxes(sess)[sess.serverName(name)]
 	s.publishTree(ctx, sess, sess.serverName(name))
-	w := s.newSideWrite(ctx, sess)
+	w := s.newSideWrite(sess, s.selected)
 	w.leaveTree(sess.serverName(name))
 	err := w.changeNames(ctx, op, atMostOnce, func(*imapclient.Conn) []imapclient.Command {
 		return []imapclient.Command{&imapclient.Delete{Mailbox: sess.serverName(name)}}
@@ -147,8 +147,8 @@ func (s *Store) Delete(ctx context.Context, account mailbox.AccountID, name stri
 	return err
 }
 
-// Subscribe implements mailstore.Mailboxes.
-func (s *Store) Subscribe(ctx context.Context, account mailbox.AccountID, name string, on bool) error {
+// Subscribe implements mailstore.Writer.
+func (s writer) Subscribe(ctx context.Context, account mailbox.AccountID, name string, on bool) error {
 	const op = "subscribe"
 	sess := s.session(ctx, account)
 	if sess == nil {
@@ -158,7 +158,7 @@ func (s *Store) Subscribe(ctx context.Context, account mailbox.AccountID, name s
 	if err != nil {
 		return err
 	}
-	w := s.newSideWrite(ctx, sess)
+	w := s.newSideWrite(sess, s.selected)
 	err = w.changeNames(ctx, op, repeatable, func(*imapclient.Conn) []imapclient.Command {
 		return []imapclient.Command{&imapclient.Subscribe{Mailbox: sess.serverName(name), Off: !on}}
 	})

@@ -13,7 +13,6 @@ import (
 	"github.com/starling-mail/starling/internal/base/pause"
 	"github.com/starling-mail/starling/internal/mailstore"
 	"github.com/starling-mail/starling/internal/proxy/connpool"
-	"github.com/starling-mail/starling/internal/proxy/contract"
 	"github.com/starling-mail/starling/internal/proxy/imapclient"
 	"github.com/starling-mail/starling/mailbox"
 )
@@ -93,7 +92,7 @@ func statusByExamine(ctx context.Context, c *imapclient.Conn, st *imapclient.Sta
 // Lookup implements mailstore.Mailboxes. It asks the server, and so notices if a mailbox was
 // replaced or deleted.
 func (s *Store) Lookup(ctx context.Context, account mailbox.AccountID, name string) (mailstore.Info, error) {
-	result := s.lookupAll(ctx, account, []contract.LookupRequest{{Name: name}})[0]
+	result := s.lookupAll(ctx, account, []mailstore.LookupRequest{{Name: name}})[0]
 	return result.Value, result.Err
 }
 
@@ -125,7 +124,7 @@ func (s *Store) lookupByOpening(ctx context.Context, account mailbox.AccountID, 
 	serverName := l.status.Mailbox
 	l.open = open
 	isWatched := l.before != nil && l.before.currentWatcher() != nil
-	open.lists = !sess.qresync && !isWatched && clientSelectOf(ctx) != nil
+	open.lists = !sess.qresync && !isWatched
 	err = sess.Run(ctx, connpool.Need{Mailbox: serverName}, func(c *imapclient.Conn) (err error) {
 		l.status, err = s.statusByOpening(ctx, sess, c, serverName, open)
 		return l.explain(ctx, c, err)
@@ -197,10 +196,8 @@ func (s *Store) finishLookup(ctx context.Context, l *mailboxLookup, err error) (
 		return mailstore.Info{}, s.noUser(ctx, lookupOp)
 	}
 	if o := l.open; o != nil {
-		b.opened(ctx, o)
-		if client := clientSelectOf(ctx); client != nil {
-			client.foundIn = b
-		}
+		b.opened(o)
+		o.client.foundIn = b
 		if o.listing != nil {
 			s.keepListing(ctx, b, o.listing)
 			o.listing = nil
@@ -246,8 +243,8 @@ func (s *Store) completeValidity(ctx context.Context, c *imapclient.Conn, l *mai
 func (s *Store) statusByOpening(ctx context.Context, sess *session, c *imapclient.Conn, serverName string, o *opening) (imapclient.Status, error) {
 	mustEnable := sess.can(imap.CapCondStore) && !sess.qresync
 	readOnly := o.sel.ReadOnly && sess.mayExamine()
-	*o = opening{sel: imapclient.Select{Mailbox: serverName, ReadOnly: readOnly, CondStore: mustEnable}, lists: o.lists}
-	if sess.qresync && clientSelectOf(ctx) != nil {
+	*o = opening{client: o.client, sel: imapclient.Select{Mailbox: serverName, ReadOnly: readOnly, CondStore: mustEnable}, lists: o.lists}
+	if sess.qresync {
 		o.all = listOfUIDs()
 	}
 	st := imapclient.Status{Mailbox: serverName}
@@ -279,11 +276,16 @@ func (s *Store) statusByOpening(ctx context.Context, sess *session, c *imapclien
 
 // Snapshot implements mailstore.Mailboxes.
 func (s *Store) Snapshot(ctx context.Context, id mailbox.ID) (*mailstore.Snapshot, error) {
+	return s.snapshot(ctx, id, nil)
+}
+
+// snapshot is Snapshot for the SELECT of a client, which may be nil.
+func (s *Store) snapshot(ctx context.Context, id mailbox.ID, client *clientSelect) (*mailstore.Snapshot, error) {
 	b, err := s.box(ctx, id, "read mailbox")
 	if err != nil {
 		return nil, err
 	}
-	snapshot, err := b.source.snapshot(ctx)
+	snapshot, err := b.source.snapshot(ctx, client)
 	if err != nil {
 		return nil, s.mirrorIfUnnumbered(b, err)
 	}
@@ -333,11 +335,16 @@ func (s *Store) dropKnown(b *box) bool {
 
 // ChangesSince implements mailstore.Mailboxes.
 func (s *Store) ChangesSince(ctx context.Context, id mailbox.ID, since mailbox.ModSeq) (*mailbox.Change, bool, error) {
+	return s.changesSince(ctx, id, since, nil)
+}
+
+// changesSince is ChangesSince for the SELECT of a client, which may be nil.
+func (s *Store) changesSince(ctx context.Context, id mailbox.ID, since mailbox.ModSeq, client *clientSelect) (*mailbox.Change, bool, error) {
 	b, err := s.box(ctx, id, "read changes")
 	if err != nil {
 		return nil, false, err
 	}
-	change, ok, err := b.source.changesSince(ctx, since)
+	change, ok, err := b.source.changesSince(ctx, since, client)
 	if ok && err == nil {
 		err = s.completeCounts(ctx, id, b, &change.Counts)
 	}

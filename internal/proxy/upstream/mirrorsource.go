@@ -23,9 +23,9 @@ type mirrorSource struct {
 
 // snapshot implements changeSource. A tracker may replace data of another epoch by the snapshot, and
 // epochs do not show which data are newer. So the snapshot must not be older than the call.
-func (o *mirrorSource) snapshot(ctx context.Context) (*mailstore.Snapshot, error) {
+func (o *mirrorSource) snapshot(ctx context.Context, client *clientSelect) (*mailstore.Snapshot, error) {
 	read := o.resynced
-	if client := clientSelectOf(ctx); client != nil && client.opening != nil && client.opening.lists {
+	if client != nil && client.opening != nil && client.opening.lists {
 		read = o.listed // the listing has begun with the client's command, or later
 	}
 	m, err := read(ctx, "read mailbox")
@@ -38,7 +38,7 @@ func (o *mirrorSource) snapshot(ctx context.Context) (*mailstore.Snapshot, error
 }
 
 // changesSince implements changeSource.
-func (o *mirrorSource) changesSince(ctx context.Context, since mailbox.ModSeq) (*mailbox.Change, bool, error) {
+func (o *mirrorSource) changesSince(ctx context.Context, since mailbox.ModSeq, _ *clientSelect) (*mailbox.Change, bool, error) {
 	m, err := o.listed(ctx, "read changes")
 	if err != nil {
 		return nil, false, err

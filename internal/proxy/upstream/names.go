@@ -9,6 +9,7 @@ import (
 
 	"github.com/emersion/go-imap/v2"
 
+	"github.com/starling-mail/starling/internal/format/imapwire"
 	"github.com/starling-mail/starling/internal/proxy/connpool"
 	"github.com/starling-mail/starling/internal/proxy/imapclient"
 	"github.com/starling-mail/starling/mailbox"
@@ -29,11 +30,12 @@ func swapDelimiters(name, delimiter string) string {
 	return name
 }
 
+// exchangeDelimiters exchanges "/" and the server's delimiter, which is one octet or empty.
 func exchangeDelimiters(name, delimiter string) string {
-	if delimiter == "" || delimiter == mailbox.Delimiter {
+	if delimiter == "" {
 		return name
 	}
-	return strings.NewReplacer(delimiter, mailbox.Delimiter, mailbox.Delimiter, delimiter).Replace(name)
+	return imapwire.ExchangeSeparator(name, delimiter[0])
 }
 
 // noteSpellings records how the server spells INBOX in the names of mailboxes below it, such as

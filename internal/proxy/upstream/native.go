@@ -125,10 +125,10 @@ func (n *nativeSource) read(ctx context.Context, ask func() (*imapclient.Select,
 
 // readForTracker is read on a connection of its own. It returns the error for the caller of op.
 func (n *nativeSource) readForTracker(
-	ctx context.Context, op string, ask func(*imapclient.Conn) (*imapclient.Select, error),
+	ctx context.Context, op string, client *clientSelect, ask func(*imapclient.Conn) (*imapclient.Select, error),
 ) (*imapclient.Select, error) {
-	want := n.box.want(n.box.opensReadOnly(ctx))
-	if clientSelectOf(ctx) != nil {
+	want := n.box.want(n.box.opensReadOnly(client))
+	if client != nil {
 		want.uidValidity = 0 // the mailbox is selected again, so the watcher's connection is no better
 	}
 	s, err := n.read(ctx, func() (s *imapclient.Select, err error) {
@@ -157,10 +157,10 @@ func (n *nativeSource) record(s *imapclient.Select) {
 // caller must check their results.
 func (n *nativeSource) open(ctx context.Context, c *imapclient.Conn, o *opening, following ...imapclient.Command) error {
 	o.sel.Mailbox = n.box.name
-	o.sel.ReadOnly = n.box.opensReadOnly(ctx)
+	o.sel.ReadOnly = n.box.opensReadOnly(o.client)
 	if err := o.run(ctx, c, following...); err != nil {
 		return err
 	}
-	n.box.opened(ctx, o)
+	n.box.opened(o)
 	return n.check(&o.sel)
 }

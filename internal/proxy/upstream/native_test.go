@@ -60,7 +60,7 @@ func TestNativeSnapshot(t *testing.T) {
 			"STATUS \"INBOX\"":            "* STATUS INBOX (MESSAGES 8 UIDNEXT 13)\n$ OK\n",
 		})
 		n, _ := s.numbered()
-		got, err := n.snapshot(t.Context())
+		got, err := n.snapshot(t.Context(), nil)
 		if err != nil {
 			t.Fatal(err)
 		}
@@ -93,7 +93,7 @@ func TestNativeSnapshotOfBillions(t *testing.T) {
 				"UID SEARCH RETURN (ALL) ALL": "* ESEARCH UID ALL 1:4294967294\n$ OK\n",
 			})
 			n, _ := s.numbered()
-			if got, err := n.snapshot(t.Context()); mailbox.KindOf(err) != want {
+			if got, err := n.snapshot(t.Context(), nil); mailbox.KindOf(err) != want {
 				t.Errorf("%s messages: %+v, %v", exists, got, err)
 			}
 		})
@@ -166,14 +166,14 @@ func TestContinueOnConnection(t *testing.T) {
 func TestOlderState(t *testing.T) {
 	readers := map[string]func(ctx context.Context, n *nativeSource) (mailbox.ModSeq, error){
 		"snapshot": func(ctx context.Context, n *nativeSource) (mailbox.ModSeq, error) {
-			s, err := n.snapshot(ctx)
+			s, err := n.snapshot(ctx, nil)
 			if err != nil {
 				return 0, err
 			}
 			return s.ModSeq, nil
 		},
 		"changes": func(ctx context.Context, n *nativeSource) (mailbox.ModSeq, error) {
-			c, _, err := n.changesSince(remote{}.BeginSelect(ctx, false), 98)
+			c, _, err := n.changesSince(ctx, 98, new(clientSelect))
 			if err != nil {
 				return 0, err
 			}
@@ -231,7 +231,7 @@ func TestChangesSinceHigherModSeq(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		testwait.LimitBubble(t)
 		n, h := answering(t, map[string]string{"EXAMINE": examined(99, 10)}).numbered()
-		change, ok, err := n.changesSince(t.Context(), 101)
+		change, ok, err := n.changesSince(t.Context(), 101, nil)
 		same(t, "result", []any{change, ok, err, h.ended}, []any{nil, false, nil, "[]"})
 	})
 }
@@ -255,7 +255,7 @@ func TestExpungeDuringSnapshot(t *testing.T) {
 			}
 		})
 		n, _ := s.numbered()
-		snapshot, err := n.snapshot(t.Context())
+		snapshot, err := n.snapshot(t.Context(), nil)
 		if err != nil {
 			t.Fatal(err)
 		}
@@ -273,8 +273,8 @@ func TestNativeGone(t *testing.T) {
 			testwait.LimitBubble(t)
 			s := answering(t, map[string]string{"EXAMINE": answer})
 			for i, ask := range []func(n *nativeSource) error{
-				func(n *nativeSource) error { _, err := n.snapshot(t.Context()); return err },
-				func(n *nativeSource) error { _, _, err := n.changesSince(t.Context(), 5); return err },
+				func(n *nativeSource) error { _, err := n.snapshot(t.Context(), nil); return err },
+				func(n *nativeSource) error { _, _, err := n.changesSince(t.Context(), 5, nil); return err },
 				func(n *nativeSource) error {
 					return n.page(t.Context(), imap.UIDSet{{Start: 1, Stop: 5}}, 5, &mailstore.Page{})
 				},
@@ -361,7 +361,7 @@ func TestMerged(t *testing.T) {
 				text += fmt.Sprintf("* %d FETCH (UID %d MODSEQ (%s) FLAGS ())\n", i+1, i+1, m)
 			}
 			s.set(func() { answers["EXAMINE"] = text + examined(12, 10) })
-			c, ok, err := n.changesSince(remote{}.BeginSelect(t.Context(), false), 5)
+			c, ok, err := n.changesSince(t.Context(), 5, new(clientSelect))
 			if err != nil || !ok || c.Merged != want {
 				t.Errorf("rows %q: %+v, %v", rows, c, err)
 			}

@@ -19,12 +19,14 @@ import (
 const near = 5 * time.Millisecond
 
 // changesSince implements changeSource.
-func (n *nativeSource) changesSince(ctx context.Context, since mailbox.ModSeq) (*mailbox.Change, bool, error) {
+func (n *nativeSource) changesSince(ctx context.Context, since mailbox.ModSeq, client *clientSelect) (*mailbox.Change, bool, error) {
 	const op = "read changes"
 	if since == 0 {
 		return nil, false, nil
 	}
-	s, err := n.readForTracker(ctx, op, func(c *imapclient.Conn) (*imapclient.Select, error) { return n.askChanges(ctx, c, since) })
+	s, err := n.readForTracker(ctx, op, client, func(c *imapclient.Conn) (*imapclient.Select, error) {
+		return n.askChanges(ctx, c, since, client)
+	})
 	if err != nil {
 		return nil, false, err
 	}
@@ -39,8 +41,9 @@ func (n *nativeSource) changesSince(ctx context.Context, since mailbox.ModSeq) (
 }
 
 // askChanges returns the present state of the mailbox, with the changes after since.
-func (n *nativeSource) askChanges(ctx context.Context, c *imapclient.Conn, since mailbox.ModSeq) (*imapclient.Select, error) {
-	client := clientSelectOf(ctx)
+func (n *nativeSource) askChanges(
+	ctx context.Context, c *imapclient.Conn, since mailbox.ModSeq, client *clientSelect,
+) (*imapclient.Select, error) {
 	mustSelect := client != nil && client.opening == nil
 	opened := client.take(n.box)
 	switch {
@@ -48,7 +51,7 @@ func (n *nativeSource) askChanges(ctx context.Context, c *imapclient.Conn, since
 		return &opened.sel, n.check(&opened.sel)
 	case opened != nil:
 	case mustSelect || c.RoundTrip() > near || n.reportedOn(c) == 0:
-		return n.selectSince(ctx, c, since)
+		return n.selectSince(ctx, c, since, client)
 	default:
 		if err := c.Do(ctx, &imapclient.Noop{}); err != nil {
 			return nil, err
@@ -61,11 +64,13 @@ func (n *nativeSource) askChanges(ctx context.Context, c *imapclient.Conn, since
 	if s != nil || err != nil {
 		return s, err
 	}
-	return n.selectSince(ctx, c, since)
+	return n.selectSince(ctx, c, since, client)
 }
 
-func (n *nativeSource) selectSince(ctx context.Context, c *imapclient.Conn, since mailbox.ModSeq) (*imapclient.Select, error) {
-	var o opening
+func (n *nativeSource) selectSince(
+	ctx context.Context, c *imapclient.Conn, since mailbox.ModSeq, client *clientSelect,
+) (*imapclient.Select, error) {
+	o := opening{client: client}
 	o.sel.Since = &imapclient.Since{UIDValidity: n.box.uidValidity, ModSeq: since}
 	return &o.sel, n.open(ctx, c, &o)
 }

@@ -20,10 +20,10 @@ var errCount = errors.New("SEARCH and SELECT differ in the number of messages")
 var errTooLarge = &mailbox.Error{Kind: mailbox.Limit, Op: "read mailbox", Text: "mailbox is too large"}
 
 // snapshot implements changeSource.
-func (n *nativeSource) snapshot(ctx context.Context) (*mailstore.Snapshot, error) {
+func (n *nativeSource) snapshot(ctx context.Context, client *clientSelect) (*mailstore.Snapshot, error) {
 	var uids imap.UIDSet
-	s, err := n.readForTracker(ctx, "read mailbox", func(c *imapclient.Conn) (s *imapclient.Select, err error) {
-		s, uids, err = n.list(ctx, c)
+	s, err := n.readForTracker(ctx, "read mailbox", client, func(c *imapclient.Conn) (s *imapclient.Select, err error) {
+		s, uids, err = n.list(ctx, c, client)
 		if err == nil && uidset.Count(uids) > n.box.maxMessages() {
 			return nil, errTooLarge
 		}
@@ -52,10 +52,10 @@ func (n *nativeSource) snapshot(ctx context.Context) (*mailstore.Snapshot, error
 }
 
 // list returns the answer to a SELECT, and the messages that the mailbox had then.
-func (n *nativeSource) list(ctx context.Context, c *imapclient.Conn) (*imapclient.Select, imap.UIDSet, error) {
-	o := clientSelectOf(ctx).take(n.box)
+func (n *nativeSource) list(ctx context.Context, c *imapclient.Conn, client *clientSelect) (*imapclient.Select, imap.UIDSet, error) {
+	o := client.take(n.box)
 	if o == nil || o.all == nil {
-		o = &opening{all: listOfUIDs()}
+		o = &opening{client: client, all: listOfUIDs()}
 		if err := n.open(ctx, c, o); err != nil {
 			return nil, nil, err
 		}
@@ -63,7 +63,7 @@ func (n *nativeSource) list(ctx context.Context, c *imapclient.Conn) (*imapclien
 	if uids, whole := o.messages(); whole {
 		return &o.sel, uids, n.check(&o.sel)
 	}
-	return n.listChanging(ctx, c)
+	return n.listChanging(ctx, c, client)
 }
 
 // listTriesWhileChanging bounds how often a mailbox is listed that changes during each attempt.
@@ -75,9 +75,9 @@ const listTriesWhileChanging = 5
 // If the mailbox changes during every attempt, the result may lack messages that were expunged since
 // SELECT, and the next Change reports these expunges again. But a SEARCH that lacks an existing message
 // is never used, since no Change would add that message.
-func (n *nativeSource) listChanging(ctx context.Context, c *imapclient.Conn) (*imapclient.Select, imap.UIDSet, error) {
+func (n *nativeSource) listChanging(ctx context.Context, c *imapclient.Conn, client *clientSelect) (*imapclient.Select, imap.UIDSet, error) {
 	for try := 1; ; try++ {
-		o := &opening{all: listOfUIDs()}
+		o := &opening{client: client, all: listOfUIDs()}
 		status := &imapclient.Status{Mailbox: n.box.name, Items: imapclient.StatusMessages | imapclient.StatusUIDNext}
 		err := n.open(ctx, c, o, status)
 		if err := cmp.Or(err, o.all.Err); err != nil {

@@ -122,14 +122,14 @@ func TestMoveWithoutMove(t *testing.T) {
 		same(t, "moved", fmt.Sprint(m.Source, m.Dest, m.UIDValidity), "1:2,5 11:13 7")
 		same(t, "commands", st.came(), []string{`SELECT "INBOX"`, "UID SEARCH UID 1:100", "UID SEARCH UID 1:100 DELETED", `UID COPY 1:2,5 "Other"`,
 			`UID STORE 1:2,5 +FLAGS.SILENT (\Deleted)`, "UID EXPUNGE 1:2,5"})
-		same(t, "lacks", s.Traits(s.accountID).Lacks&(mailstore.Moving|mailstore.UIDPlus), mailstore.Ability(0))
+		same(t, "lacks", s.Traits(s.accountID, nil).Lacks&(mailstore.Moving|mailstore.UIDPlus), mailstore.Ability(0))
 	})
 	oddServer(t, "", nil, nil, func(s *testStore, st *scriptedServer) {
 		s.login()
 		from, to := s.lookup("INBOX").ID, s.lookup("Other").ID
 		_, err := s.Move(s.Context(), from, to, uidRange(1, 100))
 		s.kind(err, mailbox.Cannot)
-		same(t, "lacks", s.Traits(s.accountID).Lacks&(mailstore.Moving|mailstore.UIDPlus), mailstore.Moving|mailstore.UIDPlus)
+		same(t, "lacks", s.Traits(s.accountID, nil).Lacks&(mailstore.Moving|mailstore.UIDPlus), mailstore.Moving|mailstore.UIDPlus)
 	})
 }
 
@@ -284,7 +284,7 @@ func TestListOfOddServers(t *testing.T) {
 		hidden, old := s.lookup("INBOX/hidden"), s.lookup("INBOX/ghost")
 		same(t, "names", s.names(), []string{"INBOX", "INBOX/a.b", "INBOX/broken", "(INBOX/gone)", "INBOX/top/Sent+",
 			"other.delimiter", "what/\u2060/\u2060", "x/\u2060/y"})
-		same(t, "namespaces", *s.Traits(s.accountID).Namespaces, imap.NamespaceData{Personal: []imap.NamespaceDescriptor{{Prefix: "INBOX/", Delim: '/'}}})
+		same(t, "namespaces", *s.Traits(s.accountID, nil).Namespaces, imap.NamespaceData{Personal: []imap.NamespaceDescriptor{{Prefix: "INBOX/", Delim: '/'}}})
 		list, err := s.List(s.Context(), s.accountID)
 		s.must(err)
 		same(t, "special use", list[4].SpecialUse, []imap.MailboxAttr{imap.MailboxAttrSent})
@@ -337,12 +337,12 @@ func TestSelectIsRepeated(t *testing.T) {
 				if attempts == 1 {
 					return failure
 				}
-				return ""
+				return "* 0 EXISTS\n* OK [UIDVALIDITY 7] valid\n* OK [UIDNEXT 10] next\n$ OK done\n"
 			}
 			oddServer(t, "", reply, nil, func(s *testStore, _ *scriptedServer) {
 				s.login()
 				s.lookup("Sent")
-				info, err := s.Traits(s.accountID).Remote.Find(s.Context(), "Sent", false)
+				info, err := s.Traits(s.accountID, nil).Backend.BeginSelect(false).Find(s.Context(), "Sent")
 				s.must(err)
 				same(t, "UIDVALIDITY", info.UIDValidity, 7)
 				same(t, "attempts", attempts, 2)
@@ -441,7 +441,7 @@ func TestOneMailboxWithoutModSeqs(t *testing.T) {
 	for caps, want := range map[string][3]bool{"ENABLE CONDSTORE QRESYNC": {false, false, true}, "CONDSTORE": {true, false, false}} {
 		oddServer(t, caps, reply, nil, func(s *testStore, st *scriptedServer) {
 			s.login()
-			lacks := s.Traits(s.accountID).Lacks&mailstore.ModSeqs != 0
+			lacks := s.Traits(s.accountID, nil).Lacks&mailstore.ModSeqs != 0
 			same(t, caps, [3]bool{lacks, s.lookup("INBOX").NoModSeqs, s.lookup("Other").NoModSeqs}, want)
 		})
 	}

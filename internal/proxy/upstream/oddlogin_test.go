@@ -138,7 +138,7 @@ func TestLogins(t *testing.T) {
 		}
 		_, err = sess.Get(s.Context(), connpool.Need{})
 		s.kind(err, mailbox.Unavailable)
-		same(t, "lacks", s.Traits(s.accountID).Lacks, ^mailstore.Ability(0))
+		same(t, "lacks", s.Traits(s.accountID, nil).Lacks, ^mailstore.Ability(0))
 		s.EndLogin(s.accountID)
 		s.login()
 		same(t, "ID", s.lookup("INBOX").ID, box)

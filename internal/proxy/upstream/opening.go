@@ -17,8 +17,9 @@ import (
 // An opening is a SELECT or EXAMINE on behalf of a client. The client gets some of the server's answers
 // as they are.
 type opening struct {
-	sel imapclient.Select
-	all *imapclient.Search // the list of UIDs, which follows in the same write; nil if none is needed
+	client *clientSelect // nil if the opening serves no SELECT of a client
+	sel    imapclient.Select
+	all    *imapclient.Search // the list of UIDs, which follows in the same write; nil if none is needed
 
 	// again means that the connection had opened the mailbox for changes before. Messages that have
 	// arrived since are not recent any more: the server has reported them to this connection.
@@ -107,8 +108,8 @@ func (o *opening) status(sess *session) imapclient.StatusData {
 }
 
 // opened records the result of a successful opening.
-func (b *box) opened(ctx context.Context, o *opening) {
-	if client := clientSelectOf(ctx); client != nil {
+func (b *box) opened(o *opening) {
+	if client := o.client; client != nil {
 		client.opening = o
 		b.writes.Store(client.writes)
 	}
@@ -167,35 +168,10 @@ func (b *box) recent(next imap.UID) imap.UID {
 	return cmp.Or(b.recentFrom, next)
 }
 
-// A clientSelect is one SELECT or EXAMINE of a client, on its way through Find and a tracker. It travels
-// in the context, because the methods of mailstore.Store are released. Only the client's goroutine uses it.
-type clientSelect struct {
-	writes  bool     // SELECT, not EXAMINE
-	opening *opening // nil until the server has answered
-	foundIn *box     // by Find, until a tracker has taken the answer
-}
-
-type clientSelectKey struct{}
-
-// clientSelectOf returns nil for a call that serves no SELECT.
-func clientSelectOf(ctx context.Context) *clientSelect {
-	client, _ := ctx.Value(clientSelectKey{}).(*clientSelect)
-	return client
-}
-
-// opensReadOnly reports whether a call that opens b for a client must use EXAMINE.
-func (b *box) opensReadOnly(ctx context.Context) bool {
-	if client := clientSelectOf(ctx); client != nil {
+// opensReadOnly reports whether a call that opens b must use EXAMINE. client may be nil.
+func (b *box) opensReadOnly(client *clientSelect) bool {
+	if client != nil {
 		return !client.writes
 	}
 	return !b.writes.Load()
-}
-
-// take returns the opening with which Find has found b, once. client may be nil.
-func (client *clientSelect) take(b *box) *opening {
-	if client == nil || client.foundIn != b {
-		return nil
-	}
-	client.foundIn = nil
-	return client.opening
 }

@@ -9,14 +9,15 @@ import (
 
 	"github.com/emersion/go-imap/v2"
 
+	"github.com/starling-mail/starling/internal/mailstore"
 	"github.com/starling-mail/starling/internal/proxy/connpool"
-	"github.com/starling-mail/starling/internal/proxy/contract"
 	"github.com/starling-mail/starling/internal/proxy/imapclient"
 	"github.com/starling-mail/starling/internal/proxy/mirror"
+	"github.com/starling-mail/starling/internal/proxy/refusal"
 	"github.com/starling-mail/starling/mailbox"
 )
 
-// IsOutage implements contract.OutageReporter.
+// IsOutage implements mailstore.Backend.
 func (remote) IsOutage(command string, err error) bool {
 	if refusal, ok := errors.AsType[*imapclient.StatusError](err); ok {
 		return !answersCommand(refusal, command)
@@ -35,8 +36,8 @@ func (remote) IsOutage(command string, err error) bool {
 
 // answersCommand reports whether a refusal is the server's answer to a client's command. That of a login, or of
 // opening the client's selected mailbox again, only means that there was no connection to send the command on.
-func answersCommand(refusal *imapclient.StatusError, command string) bool {
-	refused := strings.TrimPrefix(refusal.Command, "UID ")
+func answersCommand(answer *imapclient.StatusError, command string) bool {
+	refused := strings.TrimPrefix(answer.Command, "UID ")
 	command = strings.TrimPrefix(command, "UID ")
 	switch {
 	case refused == command:
@@ -44,9 +45,9 @@ func answersCommand(refusal *imapclient.StatusError, command string) bool {
 	case command == "MOVE" && (refused == "COPY" || refused == "STORE" || refused == "EXPUNGE"):
 		return true
 	case slices.Contains(addingCommands, command): // the client might go on to delete the originals
-		return refused == "STATUS" && !imapclient.Transient(refusal) // about the destination
+		return refused == "STATUS" && !imapclient.Transient(answer) // about the destination
 	case slices.Contains(reopeningCommands, refused):
-		return !slices.Contains(messageCommands, command) || statusKind(refusal) == mailbox.NoPerm || imapclient.ReasonOf(refusal) == imapclient.Throttled
+		return !slices.Contains(messageCommands, command) || statusKind(answer) == mailbox.NoPerm || imapclient.ReasonOf(answer) == refusal.Throttled
 	}
 	return !slices.Contains(loginCommands, refused)
 }
@@ -65,7 +66,7 @@ type refusalCheck struct {
 	hasPinged bool
 }
 
-// explain returns the error of a command, with contract.ErrClosedAfterRefusal if that applies.
+// explain returns the error of a command, with mailstore.ErrClosedAfterRefusal if that applies.
 // It never does after TRYCREATE or OVERQUOTA. All commands on the connection must have ended.
 func (r *refusalCheck) explain(ctx context.Context, err error) error {
 	refusal, isRefusal := errors.AsType[*imapclient.StatusError](err)
@@ -79,5 +80,5 @@ func (r *refusalCheck) explain(ctx context.Context, err error) error {
 	if r.conn.Err() == nil {
 		return err
 	}
-	return fmt.Errorf("%w; %w", err, contract.ErrClosedAfterRefusal)
+	return fmt.Errorf("%w; %w", err, mailstore.ErrClosedAfterRefusal)
 }

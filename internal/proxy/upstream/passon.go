@@ -15,7 +15,6 @@ import (
 
 	"github.com/starling-mail/starling/internal/format/imapwire"
 	"github.com/starling-mail/starling/internal/mailstore"
-	"github.com/starling-mail/starling/internal/proxy/clientcommand"
 	"github.com/starling-mail/starling/internal/proxy/connpool"
 	"github.com/starling-mail/starling/internal/proxy/imapclient"
 	"github.com/starling-mail/starling/mailbox"
@@ -45,26 +44,24 @@ var harmless = map[string]naming{
 	"LIST":          patterns, "LSUB": patterns, "XLIST": patterns, "STATUS": oneName, "CREATE": oneName,
 }
 
-var _ mailstore.Passer = (*Store)(nil)
-
-// Capabilities implements mailstore.Passer.
-func (s *Store) Capabilities(account mailbox.AccountID) imap.CapSet {
-	if sess := s.latestSession(account); sess != nil {
+// Capabilities implements mailstore.Backend.
+func (r remote) Capabilities() imap.CapSet {
+	if sess := r.store.latestSession(r.id); sess != nil {
 		return sess.capabilities()
 	}
 	return nil
 }
 
-// PollInterval implements mailstore.Passer. It is the longest time between two polls of a server
+// PollInterval implements mailstore.Backend. It is the longest time between two polls of a server
 // without IDLE.
-func (s *Store) PollInterval(account mailbox.AccountID) time.Duration {
-	if acc := s.account(account); acc != nil {
+func (r remote) PollInterval() time.Duration {
+	if acc := r.store.account(r.id); acc != nil {
 		return acc.server.o.Current().PollMax
 	}
 	return time.Minute
 }
 
-// Alerts implements mailstore.Alerter.
+// Alerts implements mailstore.Backend.
 func (r remote) Alerts(cursor uint32) (texts []string, next uint32) {
 	if r.session == nil {
 		return nil, cursor
@@ -93,16 +90,15 @@ type passing struct {
 	to       io.Writer
 }
 
-// Pass implements mailstore.Passer.
-func (s *Store) Pass(
-	ctx context.Context, account mailbox.AccountID, command mailstore.Passed, to io.Writer,
-) (mailstore.PassedReply, error) {
+// Pass implements mailstore.Backend.
+func (r remote) Pass(ctx context.Context, command mailstore.Passed, to io.Writer) (mailstore.PassedReply, error) {
+	ctx = r.context(ctx)
 	if command.Name == "STATUS" {
-		result := s.passStatuses(ctx, account, []mailstore.Passed{command})[0]
+		result := r.store.passStatuses(ctx, r.id, []mailstore.Passed{command})[0]
 		_, err := to.Write(result.Value.Responses)
 		return result.Value.Reply, cmp.Or(result.Err, err)
 	}
-	p, err := s.newPassing(ctx, account, command, to)
+	p, err := r.store.newPassing(ctx, r.id, command, to)
 	if err != nil {
 		return mailstore.PassedReply{}, err
 	}
@@ -140,7 +136,7 @@ func (s *Store) newPassing(ctx context.Context, account mailbox.AccountID, comma
 	if p.Name == "STATUS" && p.selected != nil && !imapclient.SameName(p.firstName(), p.selected.name) {
 		p.selected = nil
 	}
-	p.write = s.newSideWrite(clientcommand.WithMailbox(ctx, p.Selected), p.session)
+	p.write = s.newSideWrite(p.session, p.Selected)
 	return p, nil
 }
 
@@ -275,7 +271,9 @@ func (sess *session) serverURL(text string) string {
 		return text
 	}
 	name, slash := strings.CutSuffix(path[:end], "/")
-	name = exchangeDelimiters(name, url.PathEscape(sess.ownDelimiter()))
+	if escaped := url.PathEscape(sess.ownDelimiter()); escaped != "" { // it may have several octets
+		name = strings.NewReplacer(escaped, mailbox.Delimiter, mailbox.Delimiter, escaped).Replace(name)
+	}
 	if slash {
 		name += "/"
 	}

@@ -43,7 +43,7 @@ func TestPass(t *testing.T) {
 		st.came()
 		pass := func(p mailstore.Passed) (string, mailstore.PassedReply) {
 			var got strings.Builder
-			reply, err := s.Pass(s.Context(), s.accountID, p, &got)
+			reply, err := s.newRemote(s.accountID, nil).Pass(s.Context(), p, &got)
 			if err != nil {
 				s.Errorf("%s: %v", p.Name, err)
 			}
@@ -61,7 +61,7 @@ func TestPass(t *testing.T) {
 
 		got, reply = pass(mailstore.Passed{Name: "UID X", Arguments: words("3"), Selected: box, ReadOnly: true})
 		same(s.T, "response", got, "* X 7\r\n")
-		alerts, _ := s.Traits(s.accountID).Remote.(mailstore.Alerter).Alerts(0)
+		alerts, _ := s.Traits(s.accountID, nil).Backend.Alerts(0)
 		same(s.T, "alerts", alerts, []string{"listen"})
 		same(s.T, "reply", reply, mailstore.PassedReply{Type: imap.StatusResponseTypeNo, Code: "CANNOT", Text: "no"})
 		same(s.T, "commands", st.came(), []string{`LOGIN "ada" "secret"`, `LIST "" ""`, `EXAMINE "INBOX"`, "UID X 3"})

@@ -38,7 +38,7 @@ func (s *Store) Peek(ctx context.Context, l RoutedLogin, f func(*Peeker) error) 
 	return s.atServer(ctx, &l, func(ctx context.Context, sv *server, af *affinity) error {
 		c, err := sv.poolOf(af).Connect(ctx, l.Account, l.Login)
 		if err != nil {
-			return refusal(err)
+			return meaningOfRefusal(err)
 		}
 		defer c.Logout(ctx)
 		lasting, err := lastingIDs(ctx, c)

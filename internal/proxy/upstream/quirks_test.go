@@ -9,7 +9,6 @@ import (
 
 	"github.com/emersion/go-imap/v2"
 
-	"github.com/starling-mail/starling/internal/mailstore"
 	"github.com/starling-mail/starling/internal/proxy/imapclient"
 	"github.com/starling-mail/starling/mailbox"
 )
@@ -192,7 +191,7 @@ func TestRefusedExtensions(t *testing.T) {
 		`STATUS "INBOX/`: "$ NO [NONEXISTENT] no\n", `STATUS "INBOX" (MESSAGES UIDNEXT UIDVALIDITY UNSEEN SIZE`: bad,
 	}), nil, func(s *testStore, _ *scriptedServer) {
 		s.login()
-		same(t, "STATUS=SIZE", s.Capabilities(s.accountID).Has(imap.CapStatusSize), true)
+		same(t, "STATUS=SIZE", s.newRemote(s.accountID, nil).Capabilities().Has(imap.CapStatusSize), true)
 		same(t, "name", s.lookup("INBOX/Bills").Name, "INBOX/Bills")
 		same(t, "messages", s.lookup("INBOX").Counts.Messages, 3)
 		same(t, "names", s.names(), []string{"INBOX+", "INBOX/Bills+"})
@@ -231,7 +230,7 @@ func TestAlerts(t *testing.T) {
 	const alert = "* OK [ALERT] nearly full\n"
 	oddServer(t, "", replying(map[string]string{"LOGIN": alert, "SUBSCRIBE": alert + "$ OK [ALERT] moved\n"}), nil, func(s *testStore, _ *scriptedServer) {
 		s.login()
-		source := s.Traits(s.accountID).Remote.(mailstore.Alerter)
+		source := s.Traits(s.accountID, nil).Backend
 		texts, cursor := source.Alerts(0)
 		same(t, "after the login", texts, []string{"nearly full"})
 		s.must(s.Subscribe(s.Context(), s.accountID, "Other", true))

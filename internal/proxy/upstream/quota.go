@@ -6,7 +6,6 @@ import (
 
 	"github.com/emersion/go-imap/v2"
 
-	"github.com/starling-mail/starling/internal/mailstore"
 	"github.com/starling-mail/starling/internal/proxy/connpool"
 	"github.com/starling-mail/starling/internal/proxy/imapclient"
 	"github.com/starling-mail/starling/mailbox"
@@ -31,14 +30,6 @@ func (s *Store) Quota(ctx context.Context, account mailbox.AccountID) (mailbox.Q
 	}
 	q.Limits = q.Limits.Normal()
 	return q, nil
-}
-
-var _ mailstore.QuotaRootLister = (*Store)(nil)
-
-// QuotaRootsOf implements mailstore.QuotaRootLister: clients see the roots of the server.
-func (s *Store) QuotaRootsOf(ctx context.Context, account mailbox.AccountID, box string) ([]mailbox.SharedQuota, bool, error) {
-	roots, err := s.quotaRoots(ctx, "read quota roots", account, box)
-	return roots, true, err
 }
 
 // quotaRoots asks the server for the roots of a mailbox. A server without quota has none.

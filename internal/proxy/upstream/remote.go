@@ -8,33 +8,33 @@ import (
 
 	"github.com/starling-mail/starling/internal/mailstore"
 	"github.com/starling-mail/starling/internal/proxy/connpool"
-	"github.com/starling-mail/starling/internal/proxy/contract"
 	"github.com/starling-mail/starling/internal/proxy/imapclient"
 	"github.com/starling-mail/starling/internal/telemetry/tracing"
 	"github.com/starling-mail/starling/mailbox"
 )
 
-// A remote implements contract.Mailboxes for the clients of one session.
+// A backend implements mailstore.Backend for the clients of one session.
+type backend struct {
+	remote
+	*fetcher
+	*searcher
+	accountReceiver
+}
+
+// A remote has the methods of a backend that concern mailboxes.
 type remote struct {
 	store   *Store
 	id      mailbox.AccountID
 	client  mailbox.Credential
-	session *session // nil if the session had ended when For was called
+	session *session // nil if the session had ended when the remote was made
 }
 
-// A changed signature must not compile, because imapserver would silently use a fallback.
-var (
-	_ mailstore.CredentialScoped = remote{}
-	_ contract.Mailboxes         = remote{}
-	_ contract.Batcher           = remote{}
-	_ contract.Messages          = (*fetcher)(nil)
-	_ contract.Answer            = (*fetchAnswer)(nil)
-	_ contract.Passer            = (*Store)(nil)
-)
-
-// For implements mailstore.CredentialScoped.
-func (r remote) For(credential mailbox.Credential) mailstore.Remote {
-	r.client, r.session = credential, r.store.sessionOf(credential, r.id)
+// newRemote returns the remote for the clients with a credential, which may be nil.
+func (s *Store) newRemote(account mailbox.AccountID, credential mailbox.Credential) remote {
+	r := remote{store: s, id: account, client: credential, session: s.sessionOf(credential, account)}
+	if r.session != nil {
+		r.client = r.session.Credential
+	}
 	return r
 }
 
@@ -50,9 +50,6 @@ func (r remote) TrackedID(id mailbox.ID) mailbox.ID {
 	}
 	return r.session.trackedID(id)
 }
-
-// Owner implements mailstore.Owned. TrackedID and ContentKey already keep the owners of a name apart.
-func (remote) Owner() uint64 { return 0 }
 
 // Known implements mailstore.Remote.
 func (r remote) Known(name string, writes bool) (mailstore.Info, bool) {
@@ -71,37 +68,6 @@ func (r remote) Known(name string, writes bool) (mailstore.Info, bool) {
 	return r.session.info(b, b.status.Load()), true
 }
 
-// Names implements mailstore.Remote.
-func (r remote) Names(ctx context.Context) ([]mailstore.Info, error) {
-	return r.store.Names(r.context(ctx), r.id)
-}
-
-// Find implements mailstore.Remote.
-func (r remote) Find(ctx context.Context, name string, writes bool) (mailstore.Info, error) {
-	var o opening
-	o.sel.ReadOnly = !writes
-	return r.store.lookupByOpening(r.context(ctx), r.id, name, &o)
-}
-
-// ForwardsSelect implements contract.Mailboxes.
-func (remote) ForwardsSelect() bool { return true }
-
-// BeginSelect returns the context for the calls that serve one SELECT or EXAMINE of a client. The server
-// then gets this command once.
-func (remote) BeginSelect(ctx context.Context, writes bool) context.Context {
-	return context.WithValue(ctx, clientSelectKey{}, &clientSelect{writes: writes})
-}
-
-// FirstUnseen returns the server's UNSEEN for the command of BeginSelect, and the number of messages
-// that it refers to. number is 0 if the server has not sent it.
-func (remote) FirstUnseen(ctx context.Context) (number, messages uint32) {
-	client := clientSelectOf(ctx)
-	if client == nil || client.opening == nil {
-		return 0, 0
-	}
-	return client.opening.sel.FirstUnseen, client.opening.sel.Exists
-}
-
 // Answer implements mailstore.Remote.
 func (r remote) Answer(id mailbox.ID) (permanent []imap.Flag, readOnly bool) {
 	b, err := r.store.box(r.context(context.Background()), id, "select mailbox")
@@ -115,9 +81,6 @@ func (r remote) Answer(id mailbox.ID) (permanent []imap.Flag, readOnly bool) {
 	}
 	return b.rights.permanent, b.rights.readOnly
 }
-
-// Parallel implements mailstore.Remote.
-func (r remote) Parallel() bool { return r.session != nil && r.session.Parallel() }
 
 // Clients returns the number of the session's clients.
 func (r remote) Clients() int {
@@ -136,7 +99,7 @@ func (r remote) Look(ctx context.Context, id mailbox.ID) *mailbox.Change {
 	return b.resync(ctx, nil)
 }
 
-// Poll implements mailstore.Poller. A client's NOOP must show what a direct NOOP would show. So the
+// Poll implements mailstore.Backend. A client's NOOP must show what a direct NOOP would show. So the
 // mailbox's watcher sends NOOP itself, and publishes the reported changes before the client gets its
 // answer.
 func (r remote) Poll(ctx context.Context, id mailbox.ID) (*mailbox.Change, error) {

@@ -15,9 +15,9 @@ import (
 	"github.com/starling-mail/starling/mailbox"
 )
 
-// Rename implements mailstore.Mailboxes. The mailbox keeps its ID only if the server has mailbox
+// Rename implements mailstore.Writer. The mailbox keeps its ID only if the server has mailbox
 // IDs (RFC 8474); otherwise sessions of renamed mailboxes end. Renaming INBOX moves its messages.
-func (s *Store) Rename(ctx context.Context, account mailbox.AccountID, from, to string) error {
+func (s writer) Rename(ctx context.Context, account mailbox.AccountID, from, to string) error {
 	const op = "rename mailbox"
 	sess := s.session(ctx, account)
 	if sess == nil {
@@ -44,7 +44,7 @@ func (s *Store) Rename(ctx context.Context, account mailbox.AccountID, from, to 
 	}
 	status := &imapclient.Status{Mailbox: rename.To, Items: sess.statusItems()}
 	s.publishTree(ctx, sess, rename.From)
-	w := s.newSideWrite(ctx, sess)
+	w := s.newSideWrite(sess, s.selected)
 	w.leaveTree(rename.From)
 	err = w.changeNames(ctx, op, atMostOnce, func(c *imapclient.Conn) []imapclient.Command {
 		if from == mailbox.Inbox && c.IsCyrus() { // Cyrus 3.6 crashes unless INBOX is selected

@@ -8,7 +8,6 @@ import (
 
 	"github.com/starling-mail/starling/internal/mailstore"
 	"github.com/starling-mail/starling/internal/proxy/connpool"
-	"github.com/starling-mail/starling/internal/proxy/contract"
 	"github.com/starling-mail/starling/mailbox"
 )
 
@@ -47,9 +46,9 @@ func (sess *session) adaptTo(p *connpool.Profile, holders []mailbox.CredentialHo
 }
 
 // firstClient returns nil if there are only watches. All clients of a session have the same capabilities.
-func firstClient(holders []mailbox.CredentialHolder) contract.Client {
+func firstClient(holders []mailbox.CredentialHolder) mailstore.BackendClient {
 	for _, holder := range holders {
-		if client, isClient := holder.(contract.Client); isClient {
+		if client, isClient := holder.(mailstore.BackendClient); isClient {
 			return client
 		}
 	}
@@ -57,7 +56,7 @@ func firstClient(holders []mailbox.CredentialHolder) contract.Client {
 }
 
 // offersMoreThan reports whether a client has a capability that it would not get from another session.
-func (sess *session) offersMoreThan(other *session, client contract.Client) bool {
+func (sess *session) offersMoreThan(other *session, client mailstore.BackendClient) bool {
 	others := client.Offers(other.lacks(), other.capabilities())
 	isMissing := func(name imap.Cap) bool { return !slices.Contains(others, name) }
 	return slices.ContainsFunc(client.Offers(sess.lacks(), sess.capabilities()), isMissing)

@@ -36,5 +36,5 @@ func (b *box) noteRights(sel *imapclient.Select) {
 	}
 }
 
-// MayUseMaster implements contract.MasterReporter.
+// MayUseMaster implements mailstore.Backend.
 func (r remote) MayUseMaster() bool { return r.session == nil || r.session.account.hasMaster.Load() }

@@ -381,7 +381,7 @@ func TestMessagesOfServers(t *testing.T) {
 		s.kind(err, mailbox.NonExistent)
 
 		if s.latestSession(s.accountID).qresync {
-			same(s.T, "lacks", s.Traits(s.accountID).Lacks&(mailstore.ModSeqs|mailstore.UIDPlus|mailstore.Moving), mailstore.Ability(0))
+			same(s.T, "lacks", s.Traits(s.accountID, nil).Lacks&(mailstore.ModSeqs|mailstore.UIDPlus|mailstore.Moving), mailstore.Ability(0))
 			modseq := s.lookup("INBOX").ModSeq
 			s.flag(inbox.ID, uidRange(4, 4), imap.StoreFlagsAdd, imap.FlagAnswered)
 			s.Store.boxes[inbox.ID][0].Line = 1
@@ -391,7 +391,7 @@ func TestMessagesOfServers(t *testing.T) {
 			same(s.T, "mails", s.mails("INBOX"), []string{`4 \Answered \Draft`, `5 \Draft x`})
 		} else {
 			const has, lacks = mailstore.UIDPlus | mailstore.Moving, mailstore.ModSeqs | mailstore.Binary | mailstore.Sizes
-			same(s.T, "lacks", s.Traits(s.accountID).Lacks&(has|lacks), lacks)
+			same(s.T, "lacks", s.Traits(s.accountID, nil).Lacks&(has|lacks), lacks)
 		}
 	})
 }

@@ -215,29 +215,23 @@ func lastingIDs(ctx context.Context, c *imapclient.Conn) (bool, error) {
 }
 
 // Traits implements mailstore.Distinguisher. An account that is not open lacks all abilities.
-func (s *Store) Traits(account mailbox.AccountID) mailstore.Traits {
+func (s *Store) Traits(account mailbox.AccountID, credential mailbox.Credential) mailstore.Traits {
 	sess := s.latestSession(account)
 	if sess == nil {
 		return mailstore.Traits{Lacks: ^mailstore.Ability(0)}
 	}
-	latest := remote{store: s, id: account}
-	if s.mayUse(nil, sess) {
-		latest.client = sess.Credential
-		latest.session = sess
-	}
 	return mailstore.Traits{
-		Lacks:            sess.lacks(),
-		Late:             true,
-		NoUTF8:           !sess.offersUTF8(),
-		DeletedUncounted: true,
-		Namespaces:       sess.spaces,
-		AppendLimit:      sess.appendLimit(),
-		Delimiter:        sess.ownDelimiter(),
-		Receiver:         accountReceiver{s.spool, sess.id},
-		Relay:            s.newFetcher(sess.capabilities()),
-		Searcher:         &searcher{find: s.readTarget},
-		Remote:           latest,
-		Passer:           s,
+		Lacks:       sess.lacks(),
+		NoUTF8:      !sess.offersUTF8(),
+		Namespaces:  sess.spaces,
+		AppendLimit: sess.appendLimit(),
+		Delimiter:   sess.ownDelimiter(),
+		Backend: &backend{
+			remote:          s.newRemote(account, credential),
+			fetcher:         s.newFetcher(sess.capabilities()),
+			searcher:        &searcher{find: s.readTarget},
+			accountReceiver: accountReceiver{s.spool, sess.id},
+		},
 	}
 }
 

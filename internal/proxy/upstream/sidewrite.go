@@ -6,7 +6,6 @@ import (
 
 	"github.com/emersion/go-imap/v2"
 
-	"github.com/starling-mail/starling/internal/proxy/clientcommand"
 	"github.com/starling-mail/starling/internal/proxy/connpool"
 	"github.com/starling-mail/starling/internal/proxy/imapclient"
 	"github.com/starling-mail/starling/mailbox"
@@ -23,9 +22,9 @@ type sideWrite struct {
 	target  string // the mailbox that gets new messages, or ""
 }
 
-// newSideWrite returns a sideWrite for the client that ctx names.
-func (s *Store) newSideWrite(ctx context.Context, sess *session) *sideWrite {
-	trackedID := sess.trackedID(clientcommand.MailboxFrom(ctx))
+// newSideWrite returns a sideWrite for a client that has selected a mailbox, or none if the ID is zero.
+func (s *Store) newSideWrite(sess *session, selected mailbox.ID) *sideWrite {
+	trackedID := sess.trackedID(selected)
 	s.mu.Lock()
 	own := s.tracked[trackedID]
 	s.mu.Unlock()

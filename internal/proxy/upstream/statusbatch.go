@@ -6,23 +6,22 @@ import (
 
 	"github.com/starling-mail/starling/internal/mailstore"
 	"github.com/starling-mail/starling/internal/proxy/connpool"
-	"github.com/starling-mail/starling/internal/proxy/contract"
 	"github.com/starling-mail/starling/internal/proxy/imapclient"
 	"github.com/starling-mail/starling/mailbox"
 )
 
-// LookupAll implements contract.Batcher.
-func (r remote) LookupAll(ctx context.Context, requests []contract.LookupRequest) []contract.Result[mailstore.Info] {
+// LookupAll implements mailstore.Batcher.
+func (r remote) LookupAll(ctx context.Context, requests []mailstore.LookupRequest) []mailstore.Result[mailstore.Info] {
 	return r.store.lookupAll(r.context(ctx), r.id, requests)
 }
 
-func (s *Store) lookupAll(ctx context.Context, account mailbox.AccountID, requests []contract.LookupRequest) []contract.Result[mailstore.Info] {
+func (s *Store) lookupAll(ctx context.Context, account mailbox.AccountID, requests []mailstore.LookupRequest) []mailstore.Result[mailstore.Info] {
 	var lookups []*mailboxLookup
 	var names []string
 	for i, request := range requests {
 		l, err := s.newLookup(ctx, account, request.Name)
 		if err != nil && i == 0 {
-			return contract.Failure[mailstore.Info](err)
+			return mailstore.Failure[mailstore.Info](err)
 		}
 		if err != nil || hasName(names, l.status.Mailbox) {
 			break
@@ -32,7 +31,7 @@ func (s *Store) lookupAll(ctx context.Context, account mailbox.AccountID, reques
 	}
 
 	sess := lookups[0].session
-	results := make([]contract.Result[mailstore.Info], len(lookups))
+	results := make([]mailstore.Result[mailstore.Info], len(lookups))
 	err := s.askStatuses(ctx, sess, names, func(c *imapclient.Conn, commands []imapclient.Command) error {
 		for i, l := range lookups {
 			l.status = imapclient.Status{Mailbox: names[i], Items: sess.statusItems()}
@@ -52,7 +51,7 @@ func (s *Store) lookupAll(ctx context.Context, account mailbox.AccountID, reques
 		return firstErr
 	})
 	if err != nil {
-		return contract.Failure[mailstore.Info](Fault(lookupOp, err, false))
+		return mailstore.Failure[mailstore.Info](Fault(lookupOp, err, false))
 	}
 	for i, l := range lookups {
 		results[i].Value, results[i].Err = s.finishLookup(ctx, l, results[i].Err)
@@ -60,19 +59,19 @@ func (s *Store) lookupAll(ctx context.Context, account mailbox.AccountID, reques
 	return results
 }
 
-// PassAll implements contract.Batcher.
-func (r remote) PassAll(ctx context.Context, requests []mailstore.Passed) []contract.Result[contract.PassedAnswer] {
+// PassAll implements mailstore.Batcher.
+func (r remote) PassAll(ctx context.Context, requests []mailstore.Passed) []mailstore.Result[mailstore.PassedAnswer] {
 	return r.store.passStatuses(r.context(ctx), r.id, requests)
 }
 
-func (s *Store) passStatuses(ctx context.Context, account mailbox.AccountID, requests []mailstore.Passed) []contract.Result[contract.PassedAnswer] {
+func (s *Store) passStatuses(ctx context.Context, account mailbox.AccountID, requests []mailstore.Passed) []mailstore.Result[mailstore.PassedAnswer] {
 	responses := make([]statusResponses, len(requests))
 	var passings []*passing
 	var names []string
 	for i, request := range requests {
 		p, err := s.newPassing(ctx, account, request, &responses[i])
 		if err != nil {
-			return contract.Failure[contract.PassedAnswer](err)
+			return mailstore.Failure[mailstore.PassedAnswer](err)
 		}
 		if hasName(names, p.firstName()) {
 			break
@@ -94,14 +93,14 @@ func (s *Store) passStatuses(ctx context.Context, account mailbox.AccountID, req
 		return c.Do(ctx, commands...)
 	})
 	if err != nil {
-		return contract.Failure[contract.PassedAnswer](Fault(passOp, err, false))
+		return mailstore.Failure[mailstore.PassedAnswer](Fault(passOp, err, false))
 	}
-	results := make([]contract.Result[contract.PassedAnswer], len(passings))
+	results := make([]mailstore.Result[mailstore.PassedAnswer], len(passings))
 	for i, p := range passings {
 		reply, err := p.reply(ctx, sent[i], Fault(passOp, imapclient.IgnoreRefusal(sent[i].Err), false))
 		results[i].Err = err
 		if err == nil {
-			results[i].Value = contract.PassedAnswer{Responses: responses[i], Reply: reply}
+			results[i].Value = mailstore.PassedAnswer{Responses: responses[i], Reply: reply}
 		}
 	}
 	return results

@@ -8,7 +8,6 @@ import (
 
 	"github.com/starling-mail/starling/internal/format/uidset"
 	"github.com/starling-mail/starling/internal/mailstore"
-	"github.com/starling-mail/starling/internal/proxy/contract"
 	"github.com/starling-mail/starling/internal/proxy/imapclient"
 	"github.com/starling-mail/starling/mailbox"
 )
@@ -18,19 +17,19 @@ const storeOp = "change flags"
 // UpdateFlags implements mailstore.Messages. Many UIDs need several commands. If one command fails
 // and another succeeds, the error has the kind Unknown.
 func (s *Store) UpdateFlags(ctx context.Context, id mailbox.ID, uids imap.UIDSet, u mailstore.FlagUpdate) (mailstore.Flagged, error) {
-	result := s.storeAll(ctx, id, []contract.StoreRequest{{UIDs: uids, Update: u}})[0]
+	result := s.storeAll(ctx, id, []mailstore.StoreRequest{{UIDs: uids, Update: u}})[0]
 	return result.Value, result.Err
 }
 
-// StoreAll implements contract.Batcher.
-func (r remote) StoreAll(ctx context.Context, id mailbox.ID, requests []contract.StoreRequest) []contract.Result[mailstore.Flagged] {
+// StoreAll implements mailstore.Batcher.
+func (r remote) StoreAll(ctx context.Context, id mailbox.ID, requests []mailstore.StoreRequest) []mailstore.Result[mailstore.Flagged] {
 	return r.store.storeAll(r.context(ctx), id, requests)
 }
 
-func (s *Store) storeAll(ctx context.Context, id mailbox.ID, requests []contract.StoreRequest) []contract.Result[mailstore.Flagged] {
+func (s *Store) storeAll(ctx context.Context, id mailbox.ID, requests []mailstore.StoreRequest) []mailstore.Result[mailstore.Flagged] {
 	b, err := s.box(ctx, id, storeOp)
 	if err != nil {
-		return contract.Failure[mailstore.Flagged](err)
+		return mailstore.Failure[mailstore.Flagged](err)
 	}
 	batch := &flagBatch{box: b}
 	for _, request := range requests {
@@ -41,9 +40,9 @@ func (s *Store) storeAll(ctx context.Context, id mailbox.ID, requests []contract
 	switch {
 	case len(batch.writers) == 0:
 		const text = "the server has no mod-sequences for this mailbox"
-		return contract.Failure[mailstore.Flagged](&mailbox.Error{Kind: mailbox.Cannot, Op: storeOp, Text: text})
+		return mailstore.Failure[mailstore.Flagged](&mailbox.Error{Kind: mailbox.Cannot, Op: storeOp, Text: text})
 	case len(batch.uids) == 0:
-		return make([]contract.Result[mailstore.Flagged], len(batch.writers))
+		return make([]mailstore.Result[mailstore.Flagged], len(batch.writers))
 	}
 	err = s.change(ctx, b, storeOp, batch.upTo(), func(c *imapclient.Conn) error {
 		batch.send(ctx, c)
@@ -51,11 +50,11 @@ func (s *Store) storeAll(ctx context.Context, id mailbox.ID, requests []contract
 		return nil
 	})
 	if err != nil {
-		return contract.Failure[mailstore.Flagged](err)
+		return mailstore.Failure[mailstore.Flagged](err)
 	}
 	s.findOtherEffects(ctx, batch)
 
-	results := make([]contract.Result[mailstore.Flagged], len(batch.writers))
+	results := make([]mailstore.Result[mailstore.Flagged], len(batch.writers))
 	for i, w := range batch.writers {
 		results[i].Value = mailstore.Flagged{Modified: w.modified, Change: w.change}
 		results[i].Err = partlyDone(storeOp, w.done, w.err)
@@ -133,7 +132,7 @@ type flagWriter struct {
 }
 
 // add reports whether a request can be sent with the earlier ones.
-func (f *flagBatch) add(r contract.StoreRequest) bool {
+func (f *flagBatch) add(r mailstore.StoreRequest) bool {
 	native := f.box.serverNumbersChanges()
 	all := append(f.uids, r.UIDs...)
 	if r.Update.UnchangedSince != nil && !native || len(f.writers) > 0 && !fitsCommand(all, maxSets) {

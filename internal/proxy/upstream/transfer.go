@@ -11,7 +11,6 @@ import (
 	"github.com/starling-mail/starling/internal/format/imapwire"
 	"github.com/starling-mail/starling/internal/format/uidset"
 	"github.com/starling-mail/starling/internal/mailstore"
-	"github.com/starling-mail/starling/internal/proxy/contract"
 	"github.com/starling-mail/starling/internal/proxy/imapclient"
 	"github.com/starling-mail/starling/mailbox"
 )
@@ -25,7 +24,7 @@ const (
 // refuses one of them, Copy removes the copies made so far. If that is impossible, because the
 // server lacks UIDPLUS, the user lacks the right, or the connection has ended, the error has the kind Unknown.
 func (s *Store) Copy(ctx context.Context, from, to mailbox.ID, uids imap.UIDSet) (mailstore.Copied, error) {
-	result := s.transferAll(ctx, copyOp, from, []contract.CopyRequest{{UIDs: uids, To: to}})[0]
+	result := s.transferAll(ctx, copyOp, from, []mailstore.CopyRequest{{UIDs: uids, To: to}})[0]
 	return result.Value, result.Err
 }
 
@@ -33,7 +32,7 @@ func (s *Store) Copy(ctx context.Context, from, to mailbox.ID, uids imap.UIDSet)
 // STORE and UID EXPUNGE (RFC 6851 §3.3). After an error of kind Unknown, some messages may have
 // moved. Without MOVE, some may also be in both mailboxes.
 func (s *Store) Move(ctx context.Context, from, to mailbox.ID, uids imap.UIDSet) (mailstore.Copied, error) {
-	result := s.transferAll(ctx, moveOp, from, []contract.CopyRequest{{UIDs: uids, To: to}})[0]
+	result := s.transferAll(ctx, moveOp, from, []mailstore.CopyRequest{{UIDs: uids, To: to}})[0]
 	return result.Value, result.Err
 }
 
@@ -71,7 +70,7 @@ type transferJob struct {
 	err error
 }
 
-func (s *Store) newTransferJob(ctx context.Context, op string, from mailbox.ID, r contract.CopyRequest) (*transferJob, error) {
+func (s *Store) newTransferJob(ctx context.Context, op string, from mailbox.ID, r mailstore.CopyRequest) (*transferJob, error) {
 	b, dest, err := s.ends(ctx, op, from, r.To)
 	if err != nil {
 		return nil, err

@@ -5,30 +5,29 @@ import (
 	"slices"
 
 	"github.com/starling-mail/starling/internal/mailstore"
-	"github.com/starling-mail/starling/internal/proxy/contract"
 	"github.com/starling-mail/starling/internal/proxy/imapclient"
 	"github.com/starling-mail/starling/mailbox"
 )
 
-// CopyAll implements contract.Batcher.
-func (r remote) CopyAll(ctx context.Context, from mailbox.ID, requests []contract.CopyRequest) []contract.Result[mailstore.Copied] {
+// CopyAll implements mailstore.Batcher.
+func (r remote) CopyAll(ctx context.Context, from mailbox.ID, requests []mailstore.CopyRequest) []mailstore.Result[mailstore.Copied] {
 	return r.store.transferAll(r.context(ctx), copyOp, from, requests)
 }
 
-// MoveAll implements contract.Batcher.
-func (r remote) MoveAll(ctx context.Context, from mailbox.ID, requests []contract.CopyRequest) []contract.Result[mailstore.Copied] {
+// MoveAll implements mailstore.Batcher.
+func (r remote) MoveAll(ctx context.Context, from mailbox.ID, requests []mailstore.CopyRequest) []mailstore.Result[mailstore.Copied] {
 	return r.store.transferAll(r.context(ctx), moveOp, from, requests)
 }
 
 // transferAll copies or moves the messages of the first requests. One that needs several commands, or that adds
 // messages to its own mailbox, runs alone.
-func (s *Store) transferAll(ctx context.Context, op string, from mailbox.ID, requests []contract.CopyRequest) []contract.Result[mailstore.Copied] {
+func (s *Store) transferAll(ctx context.Context, op string, from mailbox.ID, requests []mailstore.CopyRequest) []mailstore.Result[mailstore.Copied] {
 	first, err := s.newTransferJob(ctx, op, from, requests[0])
 	if err != nil {
-		return contract.Failure[mailstore.Copied](err)
+		return mailstore.Failure[mailstore.Copied](err)
 	}
 	if len(first.uids) == 0 {
-		return make([]contract.Result[mailstore.Copied], 1)
+		return make([]mailstore.Result[mailstore.Copied], 1)
 	}
 	runsAlone := func(t *transferJob) bool { return t.from == t.to || !t.isOneCommand() }
 	jobs := []*transferJob{first}
@@ -45,9 +44,9 @@ func (s *Store) transferAll(ctx context.Context, op string, from mailbox.ID, req
 		return nil
 	})
 	if err != nil {
-		return contract.Failure[mailstore.Copied](err)
+		return mailstore.Failure[mailstore.Copied](err)
 	}
-	results := make([]contract.Result[mailstore.Copied], len(jobs))
+	results := make([]mailstore.Result[mailstore.Copied], len(jobs))
 	doubtful := doubtfulWrites{}
 	for i, t := range jobs {
 		if len(t.uids) > 0 {

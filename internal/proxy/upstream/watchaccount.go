@@ -29,7 +29,12 @@ func (sub *subscriber) tell(name string) {
 	}
 }
 
-// WatchAccount implements mailstore.AccountWatcher. If the server has no NOTIFY, the named
+// WatchAccount implements mailstore.Backend.
+func (r remote) WatchAccount(ctx context.Context, in mailstore.Interest, changed func(name string)) (stop func(), err error) {
+	return r.store.WatchAccount(r.context(ctx), r.id, in, changed)
+}
+
+// WatchAccount is that of mailstore.Backend, for the credential that ctx names. If the server has no NOTIFY, the named
 // mailboxes get IDLE, and the others are polled. Interest.All names INBOX.
 func (s *Store) WatchAccount(
 	ctx context.Context, account mailbox.AccountID, in mailstore.Interest, changed func(name string),

@@ -7,7 +7,6 @@ import (
 
 	"github.com/starling-mail/starling/internal/mailstore"
 	"github.com/starling-mail/starling/internal/proxy/connpool/scheduler"
-	"github.com/starling-mail/starling/mailbox"
 )
 
 // A WatchMethod is the means by which a node learns of the changes of a mailbox.
@@ -32,18 +31,8 @@ type WatchState struct {
 	Reported time.Time
 }
 
-// WatchStates returns the mailboxes of an account that this node watches, sorted by name. A mailbox
-// appears once for each credential that watches it.
-func (s *Store) WatchStates(account mailbox.AccountID) []WatchState {
-	s.mu.Lock()
-	defer s.mu.Unlock()
-	if acc := s.accounts[account]; acc != nil {
-		return acc.watchStates()
-	}
-	return nil
-}
-
-// watchStates is WatchStates. Store.mu is held.
+// watchStates returns the mailboxes of an account that this node watches, sorted by name. A mailbox
+// appears once for each credential that watches it. Store.mu is held.
 func (acc *userAccount) watchStates() (states []WatchState) {
 	for _, sess := range acc.sessions {
 		if sess.watcher == nil {

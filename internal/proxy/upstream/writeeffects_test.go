@@ -1,7 +1,6 @@
 package upstream
 
 import (
-	"context"
 	"slices"
 	"strings"
 	"testing"
@@ -10,7 +9,6 @@ import (
 	"github.com/emersion/go-imap/v2"
 
 	"github.com/starling-mail/starling/internal/mailstore"
-	"github.com/starling-mail/starling/internal/proxy/clientcommand"
 	"github.com/starling-mail/starling/mailbox"
 )
 
@@ -111,11 +109,11 @@ func TestSelectedMailboxDuringDelete(t *testing.T) {
 	} {
 		oddServer(t, c.caps, nil, nil, func(s *testStore, st *scriptedServer) {
 			s.login()
-			ctx := clientcommand.WithMailbox(context.Background(), s.lookup(c.own).ID)
+			w := writer{s.Store, s.lookup(c.own).ID}
 			s.lookup(c.deleted)
 			s.flag(s.lookup(c.selected).ID, uidRange(1, 1), imap.StoreFlagsAdd, imap.FlagSeen)
 			st.came()
-			s.must(s.Delete(ctx, s.accountID, c.deleted))
+			s.must(w.Delete(s.Context(), s.accountID, c.deleted))
 			got := slices.DeleteFunc(st.came(), func(command string) bool {
 				return !slices.Contains([]string{"SELECT", "EXAMINE", "UNSELECT", "CLOSE"}, verbOf(command))
 			})

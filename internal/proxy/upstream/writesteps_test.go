@@ -1,7 +1,6 @@
 package upstream
 
 import (
-	"context"
 	"fmt"
 	"slices"
 	"strings"
@@ -10,7 +9,6 @@ import (
 	"github.com/emersion/go-imap/v2"
 
 	"github.com/starling-mail/starling/internal/mailstore"
-	"github.com/starling-mail/starling/internal/proxy/clientcommand"
 	"github.com/starling-mail/starling/mailbox"
 )
 
@@ -245,7 +243,7 @@ func TestOwnMailboxMayBeGone(t *testing.T) {
 			s.flag(work, uidRange(1, 1), imap.StoreFlagsSet)
 			change(s.boxes[work][0])
 			st.came()
-			s.must(s.Delete(clientcommand.WithMailbox(context.Background(), work), s.accountID, "Old"))
+			s.must(writer{s.Store, work}.Delete(s.Context(), s.accountID, "Old"))
 			same(t, name+": UNSELECT", st.heard("UNSELECT"), 1)
 		})
 	}

@@ -56,7 +56,7 @@ func (imp *folderImport) append(ctx context.Context, s *batch, spooled []spooled
 		return err
 	}
 	uids, err := imp.Store.Append(ctx, imp.record.box, imp.messages(s, spooled))
-	if refusal(err) {
+	if isRefusal(err) {
 		again, listErr := imp.outrun(ctx)
 		if listErr != nil {
 			return listErr
@@ -101,8 +101,8 @@ func (imp *folderImport) announce(spooled []spooledMessage) error {
 	return imp.Appending(b)
 }
 
-// refusal reports whether the store would refuse the same messages or flags again.
-func refusal(err error) bool {
+// isRefusal reports whether the store would refuse the same messages or flags again.
+func isRefusal(err error) bool {
 	switch mailbox.KindOf(err) {
 	case mailbox.TooBig, mailbox.Limit, mailbox.Cannot, mailbox.Corrupt:
 		return true

@@ -35,7 +35,7 @@ func (imp *folderImport) apply(ctx context.Context, d deltas) error {
 	for change, uids := range d {
 		for some := range uidset.Chunks(uids, mailstore.ChunkSize) {
 			err := imp.Store.ChangeFlags(ctx, imp.record.box, some, change.add, change.remove)
-			if refusal(err) {
+			if isRefusal(err) {
 				const format = "the flags of %d messages could not be changed (flags to add: %s): %v"
 				imp.doubt(format, uidset.Count(some), change.add.Append(nil), err)
 				if err := imp.State.saveCompared(imp.record, 0); err != nil {

@@ -45,12 +45,6 @@ type Message struct {
 	ModSeq   mailbox.ModSeq // 0 if the server has none
 }
 
-// Inventory reads the state of all folders that belong to the remote account, and changes nothing. It
-// needs no Store and no State.
-func (a *Account) Inventory(ctx context.Context) ([]Mailbox, error) {
-	return a.InventorySince(ctx, nil)
-}
-
 // InventorySince is Inventory, but reads only the changes since an earlier result, if the server has
 // CONDSTORE. Both results may share their Messages.
 func (a *Account) InventorySince(ctx context.Context, earlier []Mailbox) (boxes []Mailbox, err error) {

@@ -64,7 +64,10 @@ func (s *site) findAccount() {
 	s.store = mail.(imapimport.Store)
 }
 
-func (s *site) backUp() { s.must(s.db.Backup(s.Context(), s.backups)) }
+func (s *site) backUp() {
+	_, err := s.db.BackUp(s.Context(), s.backups, 30)
+	s.must(err)
+}
 
 func (s *site) restoreStore() {
 	f, err := sqlite.OpenBackups(s.backups)

@@ -11,6 +11,7 @@ import (
 	"github.com/emersion/go-imap/v2"
 
 	"github.com/starling-mail/starling/internal/proxy/imapclient"
+	"github.com/starling-mail/starling/internal/proxy/refusal"
 )
 
 // A Server is the remote mail server. It may be used for several accounts at the same time.
@@ -85,7 +86,7 @@ func (s *Server) retry(err error) retry {
 		case imap.ResponseCodeLimit, imap.ResponseCodeUnavailable, imap.ResponseCodeInUse:
 			return retryLong
 		case "", "ALERT", imap.ResponseCodeServerBug, imap.ResponseCodeOverQuota:
-			if imapclient.ReasonOf(err) != imapclient.NonExistent {
+			if imapclient.ReasonOf(err) != refusal.NonExistent {
 				return retryFew
 			}
 		}

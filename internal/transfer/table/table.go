@@ -5,7 +5,6 @@ package table
 
 import (
 	"errors"
-	"io"
 	"regexp"
 	"strings"
 	"unicode"
@@ -14,15 +13,6 @@ import (
 
 // Delimiters are the possible separators of columns.
 var Delimiters = [...]byte{';', '\t', ','}
-
-// Lines reads a table and returns its lines in UTF-8, without line ends.
-func Lines(r io.Reader) ([]string, error) {
-	b, err := readAll(r)
-	if err != nil {
-		return nil, err
-	}
-	return splitLines(b)
-}
 
 // Blank reports whether a line has no content. This includes lines with only delimiters, which are
 // the empty rows of a spreadsheet, and comments, which begin with "#". A cell with "#" or "#N/A" is

@@ -27,9 +27,6 @@ func (e *Error) NoSpace() bool {
 	return e.Errno == int(syscall.ENOSPC) || e.Errno == int(syscall.EDQUOT)
 }
 
-// Constraint reports whether a UNIQUE or PRIMARY KEY constraint was violated.
-func (e *Error) Constraint() bool { return e.Code&0xff == lib.SQLITE_CONSTRAINT }
-
 // Corrupt reports whether the database is damaged.
 func (e *Error) Corrupt() bool {
 	return e.Code&0xff == lib.SQLITE_CORRUPT || e.Code&0xff == lib.SQLITE_NOTADB

@@ -228,16 +228,6 @@ func (b *Backend) decide(now time.Time, l *Login, verdict Verdict) {
 	}
 }
 
-// Probe returns an attempt that may find out now whether the backend can be reached, or nil. Finish must
-// follow.
-func (b *Backend) Probe(now time.Time) *Login {
-	if b.probe != nil || b.failures > 0 && now.Before(b.retryAt) {
-		return nil
-	}
-	b.probe = &Login{Verdict: Begin, since: now}
-	return b.probe
-}
-
 // Greeted says that the backend has sent its greeting to l.
 func (b *Backend) Greeted(l *Login) { l.greeted = true }
 

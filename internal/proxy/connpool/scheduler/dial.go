@@ -161,13 +161,3 @@ func (a *Account) NeedsOwnLogin(id ID) bool {
 	open := cr.count(func(c *conn) bool { return c.isOpen() && !c.closing })
 	return cr.Expires && open <= cr.clients && open < a.limits.Commands+a.limits.Watchers
 }
-
-// Parallel reports whether two commands of the credential can expect a connection each, at once.
-func (a *Account) Parallel(id ID) bool {
-	cr := a.credential(id)
-	if cr == nil || a.limits.Commands < 2 {
-		return false
-	}
-	available := func(c *conn) bool { return c.isOpen() && !c.runsCommand() && !c.closing }
-	return cr.has((*conn).unused) && cr.count(available) >= 2
-}

@@ -3,7 +3,6 @@ package grant
 import (
 	"cmp"
 	"context"
-	"fmt"
 	"maps"
 	"slices"
 	"strings"
@@ -243,22 +242,6 @@ type Problem struct {
 	Detail   string   // for the first user
 	Remedy   string   // for the first user
 	Since    time.Time
-}
-
-// Summary returns a sentence without the remedy.
-func (p Problem) Summary() string {
-	const named = 3
-	text := fmt.Sprintf("[[upstream]] %s: %s", p.Upstream, p.State.describe())
-	switch {
-	case len(p.Users) > named:
-		text += fmt.Sprintf(" for %s and %d more users", strings.Join(p.Users[:named], ", "), len(p.Users)-named)
-	case len(p.Users) > 0:
-		text += " for " + strings.Join(p.Users, ", ")
-	}
-	if p.Detail != "" {
-		text += " (" + p.Detail + ")"
-	}
-	return text
 }
 
 // Problems returns the present problems from memory. Those that another node has found may be

@@ -1,4 +1,4 @@
-package contract
+package mailstore
 
 import (
 	"context"
@@ -6,7 +6,6 @@ import (
 	"github.com/emersion/go-imap/v2"
 
 	"github.com/starling-mail/starling/internal/format/imapwire"
-	"github.com/starling-mail/starling/internal/mailstore"
 	"github.com/starling-mail/starling/mailbox"
 )
 
@@ -17,28 +16,22 @@ import (
 // Each method returns the results of the first requests, at least one. They are those that the named
 // method would have had for one request after another. The other requests were not sent.
 type Batcher interface {
-	// LookupAll is Lookup of mailstore.Store.
-	LookupAll(ctx context.Context, requests []LookupRequest) []Result[mailstore.Info]
-	// PassAll is Pass of mailstore.Passer, only for STATUS.
-	PassAll(ctx context.Context, requests []mailstore.Passed) []Result[PassedAnswer]
-	// FetchAll is SpanFetcher.FetchAcross. The caller must use and close the answers in order, and call
+	// LookupAll is Lookup of the store.
+	LookupAll(ctx context.Context, requests []LookupRequest) []Result[Info]
+	// PassAll is Backend.Pass, only for STATUS.
+	PassAll(ctx context.Context, requests []Passed) []Result[PassedAnswer]
+	// FetchAll is Backend.Fetch. The caller must use and close the answers in order, and call
 	// done at the end. Until then it must ask the backend nothing else, as there may be no second connection.
-	FetchAll(ctx context.Context, box mailbox.ID, requests []FetchRequest) (answers []mailstore.Relayed, done func())
-	// StoreAll is UpdateFlags of mailstore.Store. A Change may include the effects of later requests, which
+	FetchAll(ctx context.Context, box mailbox.ID, requests []FetchRequest) (answers []Relayed, done func())
+	// StoreAll is UpdateFlags of the store. A Change may include the effects of later requests, which
 	// then have none.
-	StoreAll(ctx context.Context, box mailbox.ID, requests []StoreRequest) []Result[mailstore.Flagged]
-	// CopyAll is Copy of mailstore.Store.
-	CopyAll(ctx context.Context, from mailbox.ID, requests []CopyRequest) []Result[mailstore.Copied]
-	// MoveAll is Move of mailstore.Store.
-	MoveAll(ctx context.Context, from mailbox.ID, requests []CopyRequest) []Result[mailstore.Copied]
-	// AppendAll is Append of mailstore.Store.
-	AppendAll(ctx context.Context, requests []AppendRequest) []Result[mailstore.Appended]
-}
-
-// BatcherOf returns nil if the store takes only one command at a time.
-func BatcherOf(mailboxes Mailboxes) Batcher {
-	batcher, _ := mailboxes.(Batcher)
-	return batcher
+	StoreAll(ctx context.Context, box mailbox.ID, requests []StoreRequest) []Result[Flagged]
+	// CopyAll is Copy of the store.
+	CopyAll(ctx context.Context, from mailbox.ID, requests []CopyRequest) []Result[Copied]
+	// MoveAll is Move of the store.
+	MoveAll(ctx context.Context, from mailbox.ID, requests []CopyRequest) []Result[Copied]
+	// AppendAll is Append of Backend.Writer(selected).
+	AppendAll(ctx context.Context, selected mailbox.ID, requests []AppendRequest) []Result[Appended]
 }
 
 // A Result is the outcome of one request.
@@ -53,16 +46,16 @@ func Failure[T any](err error) []Result[T] { return []Result[T]{{Err: err}} }
 // A LookupRequest asks for the status of a mailbox.
 type LookupRequest struct {
 	Name     string
-	WithSize bool // see Sizer
+	WithSize bool // see Backend.Size
 }
 
 // A PassedAnswer is the backend's whole answer to a passed command.
 type PassedAnswer struct {
 	Responses []byte // complete untagged responses
-	Reply     mailstore.PassedReply
+	Reply     PassedReply
 }
 
-// A FetchRequest has the arguments of SpanFetcher.FetchAcross.
+// A FetchRequest has the arguments of Backend.Fetch.
 type FetchRequest struct {
 	UIDs, Gaps imap.UIDSet
 	Items      *imapwire.FetchItems
@@ -71,7 +64,7 @@ type FetchRequest struct {
 // A StoreRequest changes the flags of messages.
 type StoreRequest struct {
 	UIDs   imap.UIDSet
-	Update mailstore.FlagUpdate
+	Update FlagUpdate
 }
 
 // A CopyRequest copies or moves messages.
@@ -83,5 +76,5 @@ type CopyRequest struct {
 // An AppendRequest adds all of its messages, or none.
 type AppendRequest struct {
 	To       mailbox.ID
-	Messages []mailstore.Incoming
+	Messages []Incoming
 }
