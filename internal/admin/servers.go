@@ -152,7 +152,7 @@ func (o MoveToServer) do(ctx context.Context, s *Service) (Decided, error) {
 
 // ChangeServer changes a server of a pool. Nil fields stay.
 type ChangeServer struct {
-	Server string  `json:"server" log:"server"` // UPSTREAM/ADDRESS, or as much of it as is unique
+	Server string  `json:"server" log:"server"` // UPSTREAM/ADDRESS, or an address or host that is unique
 	State  *string `json:"state,omitempty"`     // up, draining or down
 	Weight *int    `json:"weight,omitempty"`
 	// UnlessLast refuses to take the last working server of a pool out of use, with an error of

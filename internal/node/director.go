@@ -127,7 +127,7 @@ func sortedWords(list []string) string { return strings.Join(slices.Sorted(slice
 func sortedCharacters(text string) string {
 	characters := []rune(text)
 	slices.Sort(characters)
-	return string(characters)
+	return string(slices.Compact(characters))
 }
 
 // directorState returns the reason why load balancers should choose another node, or "".

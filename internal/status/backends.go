@@ -363,6 +363,9 @@ func serviceProblem(b *BackendFacts, s health.Status) Problem {
 	case isUntrusted(s.Err):
 		p = newProblem(BackendUnreachable, name, "The certificate of the backend %s is not trusted, so %s fail.", name, service)
 		p.Impact = "This node opens no new connections to it. Established sessions stay."
+		if b.Pool {
+			p.Impact += " A user who needs a new one fails over, if the node trusts another backend of the pool."
+		}
 		p.Remedy = certificateRemedy(s.Err)
 		users = slices.Concat(b.Users, b.TurnedAway)
 	case isPlaintext(s.Err) && s.Service == health.IMAP:

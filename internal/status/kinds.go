@@ -277,7 +277,7 @@ var classes = []class{{
 }, {
 	kind: SettingsDiffer, severity: Warning, section: "settings-differ-between-nodes",
 	impact: "Depending on the node, logins may fail, or users may get a different backend, different mailbox names or no webhooks.",
-	remedy: "Give all nodes the same settings, and reload them.",
+	remedy: "Give all nodes the same settings, and reload them. Restart them if the reload says so.",
 }, {
 	kind: MoveDelayed, severity: Warning, section: "a-drain-or-a-move-does-not-finish",
 	impact: "The old server goes on serving these users, so it must not be stopped yet.",

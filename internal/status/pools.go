@@ -48,6 +48,7 @@ func (c *checker) withPoolEffects(b *BackendFacts, problems []Problem) []Problem
 			p.Remedy += " " + waitRemedy(b)
 		case b.HasUnanswered:
 			p.Impact += " Users whose commands or mail it has not answered stay there."
+			p.Remedy += fmt.Sprintf(` Once it is stopped for good, "imapd upstream down %s" moves them.`, b.name())
 		case isIMAPUnreachable(*p) && !hasTarget:
 			p.Impact = "Its users cannot log in, and their mail is deferred: no other backend of the pool takes them."
 		}

@@ -122,7 +122,7 @@ func (d *Director) choose(u *user, candidates []choice, recent recentUse) (s *se
 	list := without(eligible, func(c choice) bool { return recent.isOutdated(c.server) })
 	last := d.serverWithHash(u.pool, recent.last)
 	anyWorks := slices.ContainsFunc(list, func(c choice) bool { return c.condition < failing })
-	if last != nil && !d.InUse(last.id) && !anyWorks {
+	if !anyWorks && d.isWithdrawn(last, recent.last) {
 		return best(u, withoutHanging(eligible)).server, true
 	}
 	if len(list) == 0 {
@@ -133,6 +133,20 @@ func (d *Director) choose(u *user, candidates []choice, recent recentUse) (s *se
 		return last, false
 	}
 	return next.server, false
+}
+
+// isWithdrawn reports whether an administrator has drained the server with this hash, or has marked it as down.
+// s is nil if a reload has removed it since. d.mu is held.
+func (d *Director) isWithdrawn(s *server, hash uint64) bool {
+	if s != nil {
+		return !d.InUse(s.id)
+	}
+	for id := range d.vacancyEnds {
+		if hashOf(id) == hash {
+			return !d.InUse(id)
+		}
+	}
+	return false
 }
 
 // unfinishedOn returns the server in a list from which u may not fail over, or nil. last is recentUse.last.

@@ -317,6 +317,12 @@ func TestEndsOfWaitForReturn(t *testing.T) {
 		want  string
 	}{
 		"down": {func(s *expirySite) { s.decide(State+"pool/b", Down) }, "a"},
+		"down and removal": {func(s *expirySite) {
+			s.decide(State+"pool/b", Down)
+			for _, d := range s.nodes {
+				s.configure(d.self, func(settings *Settings) { settings.Pools[0].Servers = []string{"a", "c"} })
+			}
+		}, "a"},
 		"move": {func(s *expirySite) {
 			s.decide(Moved+"pool/"+expiringUser, "pool/a")
 			s.decide(Moved+"pool/"+DomainOf(expiringUser), "pool/a")

@@ -18,34 +18,51 @@ const (
 	// resumeSpread is the time in which all servers notice that the storage is back. Otherwise the first one
 	// would get the users of the others, just as their processes there resume.
 	resumeSpread = 30 * time.Second
+	// maxQuietHang is how long a hang lasts without any request that would show its end.
+	maxQuietHang = 15 * time.Minute
 )
 
 // A hang follows the results of health.Server.HangsSince.
 type hang struct {
-	now      bool      // the last result was not zero
+	now      bool      // the server hangs
 	began    time.Time // the earliest result while the hang lasts
+	lastLate time.Time // when the result last was not zero
 	lastLong time.Time // when the server last hung after longHang
+	answered time.Time // see health.Server.LastStorageAnswer
 }
 
-func (h *hang) update(since time.Time) {
+// update takes the latest results. hasUnanswered means that the server may still do work for some users.
+func (h *hang) update(since, answered time.Time, hasUnanswered bool) {
 	if !h.lasts() {
 		h.began = since
 	}
-	h.now = !since.IsZero()
+	h.answered = answered
+	isLate := !since.IsZero()
+	if isLate {
+		h.lastLate = time.Now()
+	}
+	h.now = isLate || hasUnanswered && h.outlastsRequests()
 	if h.now && time.Since(h.began) >= longHang {
 		h.lastLong = time.Now()
 	}
 }
 
+// outlastsRequests reports whether a long hang goes on, although its requests have timed out.
+func (h *hang) outlastsRequests() bool {
+	isLong := h.now && h.lastLate.Sub(h.began) >= longHang
+	return isLong && h.answered.Before(h.lastLate) && time.Since(h.lastLate) < maxQuietHang
+}
+
 // lasts reports whether the server hangs, or has only just resumed.
 func (h *hang) lasts() bool { return h.now || time.Since(h.lastLong) < resumeSpread }
 
-// duration returns how long the server has been hanging, or 0.
+// duration returns how long the server has been hanging without any answer from its storage, or 0. Operators
+// must not be told to kill a server that only has some slow Sieve scripts.
 func (h *hang) duration() time.Duration {
 	if !h.now {
 		return 0
 	}
-	return time.Since(h.began)
+	return min(time.Since(h.began), time.Since(h.answered))
 }
 
 // setHangs sets server.hangs. The log explains why users do not fail over. d.mu is held.
@@ -54,6 +71,7 @@ func (d *Director) setHangs(s *server, hangs bool) {
 		d.o.Log.Warn().Str("server", s.id).Msg("a server of a pool hangs for several users: nobody fails over from it or to it")
 	}
 	s.hangs = hangs
+	s.health.SetHangs(hangs)
 }
 
 // setUnanswered takes the result of health.Server.Unanswered. d.mu is held.

@@ -254,3 +254,41 @@ func TestWorkThatHangsDuringFailover(t *testing.T) {
 		}
 	})
 }
+
+// TestReportedHang: operators see a hang after its requests have timed out, but not while the storage answers.
+func TestReportedHang(t *testing.T) {
+	for name, tt := range map[string]struct {
+		lasts    time.Duration
+		timeOut  bool
+		later    func(*health.Server)
+		reported bool
+	}{
+		"waiting":                 {2 * longHang, false, func(*health.Server) {}, true},
+		"waiting beside commands": {2 * longHang, false, func(a *health.Server) { a.Served(health.Commands, "cat", resultOK) }, false},
+		"timed out":               {2 * longHang, true, func(*health.Server) {}, true},
+		"timed out early":         {longHang / 2, true, func(*health.Server) { elapse(2 * longHang) }, false},
+		"timed out long ago":      {2 * longHang, true, func(*health.Server) { elapse(maxQuietHang) }, false},
+		"timed out, then a mail":  {2 * longHang, true, func(a *health.Server) { a.Served(health.LMTP, "cat", resultOK) }, false},
+	} {
+		onTwoServers(t, func(t *testing.T, _ *network, nodes []*Director) {
+			a := nodes[0].healthOf("a")
+			var timeouts []func()
+			for _, account := range []string{"bob", "eve"} {
+				a.SentMail(account)
+				timeouts = append(timeouts, a.Waiting(health.LMTP, account, true))
+			}
+			elapse(tt.lasts)
+			for _, timeOut := range timeouts {
+				if tt.timeOut {
+					timeOut()
+				}
+			}
+			elapse(longHang)
+			tt.later(a)
+			elapse(time.Second)
+			if got := nodes[0].Health().Servers["pool/a"].HangsFor; (got >= 2*longHang) != tt.reported {
+				t.Errorf("%s: operators see a hang of %v", name, got)
+			}
+		})
+	}
+}

@@ -144,7 +144,7 @@ func (d *Director) watchServer(ctx context.Context, s *server) {
 		hangsSince := s.health.HangsSince() // not in assess, because it reads all sessions
 		d.mu.Lock()
 		d.setUnanswered(s, s.health.Unanswered()) // with the lock, or it could undo addUnanswered
-		s.hang.update(hangsSince)
+		s.hang.update(hangsSince, s.health.LastStorageAnswer(), len(s.unanswered) > 0)
 		d.assess(s)
 		d.failOver(s)
 		for _, service := range health.Probed() {

@@ -351,12 +351,15 @@ func TestFrozenWithoutCommands(t *testing.T) {
 	for _, test := range []struct {
 		lmtp      Result
 		slowWrite bool
+		hangs     bool
 		want      string
 	}{
-		{ok, false, "imap full"},
-		{refused, false, "imap full, lmtp unreachable"},
-		{silent, false, "imap unreachable, lmtp unreachable"},
-		{ok, true, "imap unreachable"},
+		{ok, false, false, "imap full"},
+		{refused, false, false, "imap full, lmtp unreachable"},
+		{silent, false, false, "imap unreachable, lmtp unreachable"},
+		{ok, true, false, "imap unreachable"},
+		{ok, true, true, "imap full"},
+		{silent, true, true, "imap unreachable, lmtp unreachable"},
 	} {
 		withPool(t, func(t *testing.T, a, _ *Server) {
 			session := a.NewSession()
@@ -364,6 +367,10 @@ func TestFrozenWithoutCommands(t *testing.T) {
 			if test.slowWrite {
 				session.Sent()
 				a.Connected(IMAP, ok)
+			}
+			if test.hangs {
+				a.SentMail("bob")
+				a.SetHangs(true)
 			}
 			elapse(frozenAfter + time.Second)
 			for range minAttempts {

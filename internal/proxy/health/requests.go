@@ -93,3 +93,27 @@ func (s *Server) HangsSince() time.Time {
 	s.askForSuccesses() // the mail may go through another node
 	return slices.MinFunc(began, time.Time.Compare)
 }
+
+// SetHangs says whether the server hangs according to any node.
+func (s *Server) SetHangs(hangs bool) {
+	s.monitor.mu.Lock()
+	defer s.monitor.mu.Unlock()
+	if !hangs {
+		s.hangBegan = time.Time{}
+	} else if s.hangBegan.IsZero() {
+		s.hangBegan = time.Now()
+	}
+}
+
+// hangsWithLMTP reports whether a server hangs that is known to have an LMTP port. monitor.mu is held.
+func (s *Server) hangsWithLMTP() bool {
+	hasLMTP := s.served.has(LMTP) || len(s.unansweredMails) > 0 || len(s.peerDeliveries) > 0
+	return hasLMTP && !s.hangBegan.IsZero()
+}
+
+// greetsWhileHanging tells a hanging server from a frozen one. Waiting logins can take all its IMAP
+// processes, but its LMTP port still greets. monitor.mu is held.
+func (s *Server) greetsWhileHanging() bool {
+	lmtp := s.services[LMTP]
+	return s.hangsWithLMTP() && lmtp.attempts == 0 && !lmtp.checked.Before(s.hangBegan)
+}

@@ -46,6 +46,7 @@ type Server struct {
 	requests              map[*request]bool
 	lastTrial             time.Time // see AdmitDelivery
 	stall                 stall
+	hangBegan             time.Time // see SetHangs; zero without a hang
 	unansweredMails       map[*unansweredMail]bool
 	unansweredCommands    map[string]time.Time // when they were given up, by account
 	lastStorageError      time.Time            // see lastStorageAnswer
@@ -254,7 +255,7 @@ func (s *Server) Statuses(hasSessions bool) []Status {
 	now := time.Now()
 	var list []Status
 	for _, name := range services {
-		sessionsWork := hasSessions && !s.seemsFrozen(now)
+		sessionsWork := hasSessions && !s.seemsFrozen(now) || s.greetsWhileHanging()
 		if name == LMTP {
 			sessionsWork = now.Sub(s.lastAnswer(LMTP)) < frozenAfter
 		}
@@ -383,7 +384,9 @@ func (s *Server) ProbeDue(name Service) bool {
 		return true
 	case !svc.connecting.IsZero() && now.Sub(svc.connecting) >= slowAfter:
 		return true
-	case name == LMTP && s.isSilent(IMAP, now): // see seemsFrozen
+	case name == LMTP && s.hangsWithLMTP() && !s.greetsWhileHanging():
+		return true
+	case name == LMTP && (s.hangsWithLMTP() || s.isSilent(IMAP, now)): // see seemsFrozen
 		return now.Sub(svc.checked) >= QuietAfter
 	case name != IMAP:
 		return false // these services are judged when they are used

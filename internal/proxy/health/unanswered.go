@@ -109,8 +109,15 @@ func (s *Server) isOvertaken(mail *unansweredMail) bool {
 	return s.lastSuccess[Operation(LMTP)].After(mail.late)
 }
 
-// lastStorageAnswer returns when the server has last completed a request that needs its storage, even with an
-// error. monitor.mu is held.
+// LastStorageAnswer returns when the server has last completed a request that needs its storage, even with an
+// error.
+func (s *Server) LastStorageAnswer() time.Time {
+	s.monitor.mu.Lock()
+	defer s.monitor.mu.Unlock()
+	return s.lastStorageAnswer()
+}
+
+// lastStorageAnswer is LastStorageAnswer with monitor.mu held.
 func (s *Server) lastStorageAnswer() time.Time {
 	times := []time.Time{s.lastSuccess[Operation(LMTP)], s.lastSuccess[Operation(Commands)], s.lastStorageError}
 	return slices.MaxFunc(times, time.Time.Compare)
