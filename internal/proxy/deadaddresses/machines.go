@@ -3,6 +3,7 @@ package deadaddresses
 import (
 	"cmp"
 	"context"
+	"errors"
 	"net"
 	"net/netip"
 	"slices"
@@ -23,7 +24,7 @@ func (a *Addresses) Resolve(ctx context.Context, host string) ([]string, error) 
 		return nil, nil
 	}
 	found, isStale, err := a.hosts.Get(ctx, host, func(ctx context.Context) ([]netip.Addr, error) {
-		return net.DefaultResolver.LookupNetIP(ctx, "ip", host)
+		return lookUpHost(ctx, net.DefaultResolver, host)
 	})
 	if err != nil {
 		return nil, &net.OpError{Op: "dial", Net: "tcp", Err: err}
@@ -34,6 +35,18 @@ func (a *Addresses) Resolve(ctx context.Context, host string) ([]string, error) 
 		return nil, nil
 	}
 	return addresses, nil
+}
+
+// lookUpHost says that a name does not exist only if all queries were answered. Package net reports just
+// one of those for the search domains and the address families. It has StrictErrors for that, but then
+// fails even if it has found addresses.
+func lookUpHost(ctx context.Context, resolver *net.Resolver, host string) ([]netip.Addr, error) {
+	found, err := resolver.LookupNetIP(ctx, "ip", host)
+	if dnsErr, ok := errors.AsType[*net.DNSError](err); !ok || !dnsErr.IsNotFound {
+		return found, err
+	}
+	strict := &net.Resolver{PreferGo: true, StrictErrors: true, Dial: resolver.Dial}
+	return strict.LookupNetIP(ctx, "ip", host)
 }
 
 // ResolveSRV returns the result of a lookup of SRV records, or the last known ones while the resolver fails.
