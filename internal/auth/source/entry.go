@@ -28,6 +28,7 @@ type Entry struct {
 	hasPassword     bool     // Find with a password verifies it
 	foundByPassword bool     // the query has compared the password, whatever nopassword says
 	vouched         bool     // only the query's row, and no stored password, says that the password is right
+	mayEcho         bool     // the query has got the password, and may have made the hash from it
 	mayOnlyRoute    bool     // Find accepts a password, but has perhaps not verified it
 	sameName        bool     // Names has only another spelling of the login name
 	portForProtocol bool     // see Location

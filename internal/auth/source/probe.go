@@ -6,24 +6,28 @@ import (
 	"errors"
 	"fmt"
 	"hash/maphash"
+	"strings"
 	"time"
+	"unicode/utf8"
 
 	"github.com/starling-mail/starling/internal/auth"
 )
 
 // This file finds sources that accept any password.
 
-// askAndProbe is ask. If only an SQL query vouches for the password, it makes sure that the query
-// would have refused another one. Otherwise the entry counts as one with nopassword.
+// askAndProbe is ask. If an SQL query has got the password, it makes sure that another one would
+// have been refused. Otherwise the entry counts as one with nopassword.
 func (s *Source) askAndProbe(ctx context.Context, l Login, probe bool) (Entry, error) {
 	e, err := s.ask(ctx, l, false)
-	if err != nil || !e.vouched {
+	if err != nil || !e.vouched && !e.mayEcho {
 		return e, err
 	}
-	if e.foundByPassword && probe {
-		e.foundByPassword, err = s.refusesOtherPassword(ctx, l)
+	isChecked := e.foundByPassword || e.mayEcho
+	if isChecked && probe {
+		isChecked, err = s.refusesOtherPassword(ctx, l)
 	}
-	if !e.foundByPassword {
+	if !isChecked {
+		e.foundByPassword = false
 		e.AnyPassword = true
 		e.hasPassword = false
 		if e.Place.Password == l.Password && e.Place.Master == "" {
@@ -44,15 +48,45 @@ func (s *Source) refusesOtherPassword(ctx context.Context, l Login) (bool, error
 	if refuses, known := s.probed.Get(key); known {
 		return refuses, nil
 	}
-	l.Password = rand.Text()
+	l.Password = passwordLike(l.Password)
 	l.isProbe = true
 	e, err := s.ask(ctx, l, true)
 	if err != nil && !errors.Is(err, ErrRefused) && !errors.Is(err, auth.ErrCredentials) {
-		return false, err
+		return false, fmt.Errorf("with a made-up password (see probe_passwords): %w", err)
 	}
 	refuses := err != nil || e.Disabled || e.NoLogin
 	s.probed.Put(key, refuses)
+	if !refuses {
+		s.logAcceptedProbe(l.User)
+	}
 	return refuses, nil
+}
+
+// passwordLike returns another password of the same length, and of digits for a number, because a query
+// may fail on a value that its parameter cannot hold.
+func passwordLike(password string) string {
+	const digits = "0123456789"
+	alphabet := "abcdefghijklmnopqrstuvwxyz"
+	if strings.Trim(password, digits) == "" {
+		alphabet = digits
+	}
+	other := make([]byte, utf8.RuneCountInString(password))
+	for {
+		rand.Read(other)
+		for i, random := range other {
+			other[i] = alphabet[int(random)%len(alphabet)]
+		}
+		if !strings.EqualFold(string(other), password) {
+			return string(other)
+		}
+	}
+}
+
+func (s *Source) logAcceptedProbe(user string) {
+	if due, more := s.faults.Due("any password"); due {
+		s.log.Warn().Str("user", user).Int("not_logged", more).
+			Msg("a source of users accepts any password, so it admits no local user")
+	}
 }
 
 // checkVerifies returns an error if a source that has accepted a login accepts an invented password
@@ -73,9 +107,6 @@ func (s *Set) checkVerifies(ctx context.Context, src *Source, l Login, account s
 		return err
 	}
 	src.verifies.Store(false)
-	if due, more := src.faults.Due("routes"); due {
-		src.log.Warn().Str("user", l.User).Int("not_logged", more).
-			Msg("a source of users accepts any password, so it admits no local user")
-	}
+	src.logAcceptedProbe(l.User)
 	return fmt.Errorf("%w: the service accepts any password for this name, and no [[upstream]] has the user", ErrRefused)
 }

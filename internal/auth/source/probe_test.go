@@ -103,6 +103,9 @@ func TestNoPassword(t *testing.T) {
 		{columns: "'Y' AS nopassword, CAST({password} AS text) pass", password: "wrong", noProbe: true, want: auth.ErrCredentials},
 		{columns: "1 AS allowed, lower({password}) AS x", password: "wrong", want: auth.ErrCredentials},
 		{columns: "{password} = 'own' AS allowed", password: "own"},
+		{columns: "'{PLAIN}' || {password} AS password", password: "wrong", want: auth.ErrCredentials},
+		{columns: "'{PLAIN}' || {password} AS password", password: "secret"},
+		{columns: "'{PLAIN}own' AS password, {password} AS userdb_key", password: "own"},
 		{columns: "'Y' AS nopassword, {password} <> 'own' AS nologin", password: "own"},
 		{columns: "{password} = 'own' AS nopassword, NULL AS password", password: "own"},
 		{columns: "{password} = 'own' AS nopassword", password: "own"},
@@ -171,5 +174,17 @@ func TestSQLProbes(t *testing.T) {
 	err = db.QueryRow(`SELECT sum(failures), (SELECT last_value FROM calls) FROM people`).Scan(&failures, &calls)
 	if err != nil || failures != 0 || calls != 9 {
 		t.Errorf("%d failures in %d calls, want none in 6 logins and 3 probes: %v", failures, calls, err)
+	}
+
+	_, err = db.Exec(`CREATE PROCEDURE check_pin(who text, pin smallint, INOUT allowed boolean) LANGUAGE plpgsql AS $$ BEGIN
+			allowed = pin = 1234;
+			COMMIT;
+		END $$`)
+	if err != nil {
+		t.Fatal(err)
+	}
+	s, _ = setOf(t, newSQL(t, dsn, "CALL check_pin({local}, {password}, NULL)"))
+	if _, err := s.Verify(t.Context(), netip.Addr{}, "ada@example.org", "1234"); err != nil {
+		t.Errorf("a procedure that takes a number and commits: %v", err)
 	}
 }

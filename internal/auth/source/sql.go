@@ -144,6 +144,7 @@ func (s *SQL) Find(ctx context.Context, l Login) (Entry, error) {
 	r.hasPassword = hasHash || decides && !r.AnyPassword
 	r.foundByPassword = s.comparesPassword
 	r.vouched = s.checksPassword() && !hasHash
+	r.mayEcho = s.checksPassword() && hasHash
 	if r.AnyPassword && r.isDenied() && !s.checksPassword() {
 		r.NoLogin = true // a lookup never reaches match
 	}
@@ -231,17 +232,31 @@ func (s *SQL) run(ctx context.Context, l Login) (row, error) {
 	for i, place := range s.parts {
 		args[i] = part(place, l)
 	}
-	var db querier = s.db
 	if l.isProbe && s.file == nil {
-		// A stored procedure may count failures. Some poolers allow no transaction.
-		if tx, err := s.db.BeginTx(ctx, nil); err == nil {
-			defer tx.Rollback()
-			db = tx
+		r, err := s.queryAndRollBack(ctx, args)
+		if !errors.Is(err, errNoTransaction) {
+			return r, err
 		}
 	}
-	r, err := queryRow(ctx, db, s.query, args)
+	r, err := queryRow(ctx, s.db, s.query, args)
 	if s.file != nil && s.file.needsWriting(err) {
 		return s.file.queryUnwritten(ctx, s.query, args)
+	}
+	return r, err
+}
+
+var errNoTransaction = errors.New("the query cannot run in a transaction")
+
+// queryAndRollBack is for probes, because a stored procedure may count failures.
+func (s *SQL) queryAndRollBack(ctx context.Context, args []any) (row, error) {
+	tx, err := s.db.BeginTx(ctx, nil)
+	if err != nil { // some poolers allow none
+		return row{}, errNoTransaction
+	}
+	defer tx.Rollback()
+	r, err := queryRow(ctx, tx, s.query, args)
+	if hasTriedToCommit(err) {
+		return row{}, errNoTransaction
 	}
 	return r, err
 }

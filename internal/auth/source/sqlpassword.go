@@ -50,3 +50,10 @@ func isRaised(err error) bool {
 	e, ok := errors.AsType[*mysql.MySQLError](err)
 	return ok && e.Number == signalException
 }
+
+// hasTriedToCommit reports whether PostgreSQL has refused a procedure's COMMIT inside a transaction.
+func hasTriedToCommit(err error) bool {
+	const invalidTransactionTermination = "2D000"
+	e, ok := errors.AsType[*pgconn.PgError](err)
+	return ok && e.Code == invalidTransactionTermination
+}
