@@ -23,6 +23,9 @@ func (a *Authenticator) verifyAppPassword(ctx context.Context, r request) (u mai
 		return u, "", false, nil
 	}
 	u, err = a.usersFor(r.Credentials).User(ctx, r.name)
+	if mailbox.KindOf(err) == mailbox.Unavailable && a.hasAppPassword(ctx, r.name, hash) {
+		return mailbox.User{}, "", true, err // a source would call it a wrong password
+	}
 	_, bridged := findAppPassword(u, bridgedMark+hash)
 	if bridged && !a.isBridged(u.Name) {
 		return mailbox.User{}, "", true, errNoBridge
@@ -33,6 +36,13 @@ func (a *Authenticator) verifyAppPassword(ctx context.Context, r request) (u mai
 	}
 	u, reason, err = a.useAppPassword(ctx, r, u, p)
 	return u, reason, true, err
+}
+
+// hasAppPassword asks only the store, and no source of users.
+func (a *Authenticator) hasAppPassword(ctx context.Context, name, hash string) bool {
+	u, err := a.o.Users.User(ctx, name)
+	_, issued := findAppPassword(u, hash)
+	return err == nil && issued
 }
 
 func findAppPassword(u mailbox.User, hash string) (mailbox.AppPassword, bool) {

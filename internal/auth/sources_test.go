@@ -191,6 +191,30 @@ func TestAppPasswordNeedsSource(t *testing.T) {
 	})
 }
 
+// refusingSources are fakeSources whose lookups fail, while they still judge passwords.
+type refusingSources struct{ *fakeSources }
+
+func (refusingSources) User(context.Context, string) (mailbox.User, error) {
+	return mailbox.User{}, &mailbox.Error{Kind: mailbox.Unavailable}
+}
+
+// TestAppPasswordDuringOutage: a right one gets a temporary error, and any other one goes to the source.
+func TestAppPasswordDuringOutage(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		right, hash := AppPasswordFrom("secret")
+		wrong, _ := AppPasswordFrom("other")
+		alice := mailbox.User{Name: "alice@example.org", AppPasswords: []mailbox.AppPassword{{Name: "phone", Hash: hash}}}
+		a, sources := newSourceAuth(t, new(bytes.Buffer), alice)
+		a.o.Sources = refusingSources{sources}
+		if _, err := a.Login(t.Context(), testRemote, "alice", right); mailbox.KindOf(err) != mailbox.Unavailable {
+			t.Errorf("the right app password: %v", err)
+		}
+		if _, err := a.Login(t.Context(), testRemote, "alice", wrong); !errors.Is(err, ErrCredentials) {
+			t.Errorf("a wrong app password: %v", err)
+		}
+	})
+}
+
 // TestIdentityIsLoginName: some clients send the login name also as the name of the user for whom
 // they act. They are accepted even if the source gives the user another name.
 func TestIdentityIsLoginName(t *testing.T) {
