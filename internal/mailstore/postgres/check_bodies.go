@@ -240,8 +240,8 @@ func (c *checker) refusedBlobs() (map[blob.ID]bool, error) {
 				mu.Lock()
 				defer mu.Unlock()
 				refused[info.ID] = true
-			case mailbox.KindOf(err) != mailbox.NonExistent: // otherwise it was deleted meanwhile
-				return err
+			case err != nil && mailbox.KindOf(err) != mailbox.NonExistent: // otherwise it was deleted meanwhile
+				return fmt.Errorf("blob %s: %w", info.ID, err)
 			}
 			return nil
 		})
