@@ -10,7 +10,7 @@ import (
 type buckets[K comparable, V any] []bucket[K, V]
 
 type bucket[K comparable, V any] struct {
-	of *Table // the only one that may still change m, as nobody else has it yet
+	of uint64 // the version of the only Table that may still change m; a pointer would keep all earlier tables
 	m  map[K]V
 }
 
@@ -38,10 +38,10 @@ func (b buckets[K, V]) clone() buckets[K, V] {
 // own returns the small map for a key, which t may change.
 func (b buckets[K, V]) own(t *Table, key K) map[K]V {
 	at := b.at(key)
-	if at.of != t {
+	if at.of != t.version {
 		m := make(map[K]V, len(at.m)+1)
 		maps.Copy(m, at.m)
-		at.of, at.m = t, m
+		at.of, at.m = t.version, m
 	}
 	return at.m
 }

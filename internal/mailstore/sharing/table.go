@@ -56,6 +56,8 @@ type Offer struct {
 // A Table has the rights of all users on mailboxes of other users. It is immutable. The zero value
 // has no rights.
 type Table struct {
+	version uint64 // one more than that of the Table before it
+
 	given     buckets[mailbox.AccountID, []mailbox.Grant] // all grants of an owner, also if a user was removed
 	byMailbox buckets[mailbox.ID, []mailbox.Grant]
 	owners    buckets[mailbox.Grantee, []giver]             // owners of the mailboxes that the grantee can use
@@ -90,6 +92,7 @@ func NewTable(acl mailbox.ACL) *Table {
 // groups. The time depends on these rights, and hardly on the size of the Table.
 func (t *Table) replace(accounts []mailbox.AccountID, acl mailbox.ACL) *Table {
 	t = &Table{
+		version:   t.version + 1,
 		given:     t.given.clone(),
 		byMailbox: t.byMailbox.clone(),
 		owners:    t.owners.clone(),
@@ -108,7 +111,9 @@ func (t *Table) replace(accounts []mailbox.AccountID, acl mailbox.ACL) *Table {
 	for _, a := range accounts {
 		t.remove(a)
 		t.add(a, given[a])
-		t.groups.own(t, a)[a] = groups[a]
+		if len(groups[a])+len(t.groups.get(a)) > 0 {
+			t.groups.own(t, a)[a] = groups[a]
+		}
 	}
 	return t
 }

@@ -2,9 +2,11 @@ package sharing
 
 import (
 	"fmt"
+	"runtime"
 	"slices"
 	"strings"
 	"testing"
+	"weak"
 
 	"pgregory.net/rapid"
 
@@ -109,6 +111,24 @@ func TestLeavingTheLastGroup(t *testing.T) {
 	if before, after := member.Rights(bob, owner, box), left.Rights(bob, owner, box); before != mailbox.RightRead || after != 0 {
 		t.Errorf("rights as a member: %q, afterwards: %q", before, after)
 	}
+}
+
+// TestTableKeepsNoEarlierTable: each new account and each change of rights makes a table.
+func TestTableKeepsNoEarlierTable(t *testing.T) {
+	table := NewTable(mailbox.ACL{})
+	var earlier []weak.Pointer[Table]
+	for i := range byte(100) {
+		earlier = append(earlier, weak.Make(table))
+		member := mailbox.Member{Group: "$team", User: mailbox.AccountID{i, i, i}, Name: fmt.Sprint(i)}
+		table = table.replace([]mailbox.AccountID{member.User}, mailbox.ACL{Members: []mailbox.Member{member}})
+	}
+	runtime.GC()
+	for i, e := range earlier {
+		if e.Value() != nil {
+			t.Fatalf("table %d is still in memory", i)
+		}
+	}
+	runtime.KeepAlive(table)
 }
 
 // TestTableReplace changes the rights and groups of some accounts again and again. The table must
