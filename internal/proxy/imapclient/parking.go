@@ -12,8 +12,8 @@ import (
 // StartIdle is IdleThenNoop, but returns at once. done gets the result on another goroutine, which
 // may then use the Conn.
 //
-// While the server is silent, the connection is parked in lot, and needs no goroutine. That is not
-// possible with compression or without a socket. All calls for one Conn must name the same lot.
+// While the server is silent, the connection is parked in lot, and needs no goroutine, unless it has
+// compression or no socket. All calls for one Conn must name the same lot.
 func (c *Conn) StartIdle(ctx, until context.Context, lot *park.Lot, wanted func() bool, done func(error)) {
 	if !c.canPark(lot) {
 		go func() { done(c.IdleThenNoop(ctx, until, wanted)) }()
@@ -23,7 +23,7 @@ func (c *Conn) StartIdle(ctx, until context.Context, lot *park.Lot, wanted func(
 	go c.idling.begin(ctx)
 }
 
-// canPark reports whether lot watches the socket.
+// canPark reports whether a parkedIdle can run on the connection.
 func (c *Conn) canPark(lot *park.Lot) bool {
 	if _, compressed := c.top.(*deflated); compressed {
 		return false // a timeout would end the stream for good
@@ -36,7 +36,7 @@ func (c *Conn) canPark(lot *park.Lot) bool {
 	if c.spot == nil {
 		c.spot = lot.Spot(c.socket.Conn, func(why park.Reason) { c.idling.resume(why) })
 	}
-	return c.spot.Polled()
+	return true
 }
 
 // unpark lets a parked IDLE notice the end of the connection. mu is held.
@@ -97,10 +97,12 @@ func (i *parkedIdle) resume(why park.Reason) {
 	}
 	for !i.command.done && i.until.Err() == nil && c.Err() == nil {
 		if !c.hasInput(input) {
-			if c.spot.Park(time.Time{}) {
+			if !c.spot.Polled() {
+				i.awaitInput()
+			} else if c.spot.Park(time.Time{}) {
 				return
 			}
-			continue // the connection has ended
+			continue
 		}
 		input = awaitBuffered
 		if a, err := c.step(); err == nil && a == continued {
@@ -108,6 +110,26 @@ func (i *parkedIdle) resume(why park.Reason) {
 		}
 	}
 	i.end(i.sendDone())
+}
+
+// awaitInput replaces parking for a connection without a socket, so that simulations run the same
+// code as real connections. It returns when input has arrived, or IDLE should end.
+func (i *parkedIdle) awaitInput() {
+	c := i.conn
+	c.r.response()
+	c.socket.awaitNext(awaitNews)
+	defer c.socket.awaitNext(awaitResponse)
+	interrupted := make(chan struct{})
+	stop := context.AfterFunc(i.until, func() {
+		c.socket.await(awaitBuffered)
+		close(interrupted)
+	})
+	if !c.r.fill() && errors.Is(c.r.err, os.ErrDeadlineExceeded) {
+		c.r.err = nil
+	}
+	if !stop() {
+		<-interrupted
+	}
 }
 
 // sendDone ends IDLE, unless the server or an error has, and returns the result of the command.

@@ -36,18 +36,26 @@ func forEachIdling(t *testing.T, f func(i *idling)) {
 
 func startIdling(t *testing.T, security imapclient.Security) *idling {
 	i := &idling{T: t, updates: make(chan uint32, 8), result: make(chan error, 1)}
-	lot := park.NewLot(0)
-	t.Cleanup(func() { lot.Close() })
 	i.connect(security)
+	i.startIdle("s1")
+	return i
+}
+
+// startIdle returns when the connection is parked. tag is that of its next command.
+func (i *idling) startIdle(tag string) {
+	lot := park.NewLot(0)
+	i.Cleanup(func() {
+		i.conn.Close()
+		lot.Close()
+	})
 	i.conn.Updates = func(u imapclient.Update) { i.updates <- u.Num }
-	until, stop := context.WithCancel(t.Context())
+	until, stop := context.WithCancel(i.Context())
 	i.stop = stop
 	wantsNoop := func() bool { return true }
-	i.conn.StartIdle(t.Context(), until, lot, wantsNoop, func(err error) { i.result <- err })
-	i.hear("s1 IDLE")
+	i.conn.StartIdle(i.Context(), until, lot, wantsNoop, func(err error) { i.result <- err })
+	i.hear(tag + " IDLE")
 	i.say("+ idling\r\n")
 	i.awaitParking()
-	return i
 }
 
 func (i *idling) connect(security imapclient.Security) {
@@ -135,6 +143,24 @@ func TestParkedIdle(t *testing.T) {
 		i.say("s3 OK\r\n")
 		do(i, i.conn, &imapclient.Noop{})
 	})
+}
+
+// TestParkedIdleFollowsModSeq: a connection that loses its mod-sequence has to select the mailbox again.
+func TestParkedIdleFollowsModSeq(t *testing.T) {
+	i := &idling{T: t, updates: make(chan uint32, 8), result: make(chan error, 1)}
+	i.connect(imapclient.Plain)
+	i.say("* 3 EXISTS\r\n* OK [UIDVALIDITY 7] x\r\n* OK [HIGHESTMODSEQ 50] x\r\ns1 OK\r\n")
+	do(i, i.conn, &imapclient.Select{Mailbox: "INBOX"})
+	i.hear(`s1 SELECT "INBOX"`)
+	i.startIdle("s2")
+	i.say("* 2 FETCH (UID 2 FLAGS (\\Seen) MODSEQ (51))\r\n")
+	<-i.updates
+	i.stop()
+	i.hear("DONE")
+	i.hear("s3 NOOP")
+	i.say("s2 OK\r\ns3 OK\r\n")
+	i.must(<-i.result)
+	same(i, "mod-sequence", i.conn.ModSeq(), 51)
 }
 
 func TestParkedIdleEndedByServer(t *testing.T) {

@@ -70,9 +70,11 @@ func (c *Conn) note(u *Update, unsolicited bool) {
 // may be nil. During STATUS or SEARCH, Cyrus holds an expunge back, but sends the flags of its message with
 // the mod-sequence of the expunge.
 func reportsExpunges(cmd Command) bool {
-	switch cmd.(type) {
+	switch cmd := cmd.(type) {
 	case nil, *idle, *Noop, *Messages, *Store, *Expunge:
 		return true
+	case *simple:
+		return cmd.line == "IDLE" // of StartIdle
 	}
 	return false
 }
