@@ -11,10 +11,10 @@ import (
 	"errors"
 	"fmt"
 	"hash"
-	"regexp"
 	"slices"
 	"strings"
 
+	"github.com/starling-mail/starling/internal/base/lazy"
 	"github.com/starling-mail/starling/mailbox"
 )
 
@@ -54,17 +54,17 @@ func (Secret) GoString() string { return "auth.Secret{}" }
 const maxHashLen = 2048
 
 var (
-	bracedForm = regexp.MustCompile(`^\{[A-Za-z0-9][A-Za-z0-9._-]*\}`)
+	bracedForm = lazy.Regexp(`^\{[A-Za-z0-9][A-Za-z0-9._-]*\}`)
 	// A hash of crypt(3) has an identifier, and then a salt and a key of at least 22 characters. The
 	// salts of MD5-crypt and SHA-crypt may have other characters too.
-	cryptForm = regexp.MustCompile(`^\$[0-9a-z][0-9a-z-]*[$,][./0-9A-Za-z$,=+-]{22,}$` +
+	cryptForm = lazy.Regexp(`^\$[0-9a-z][0-9a-z-]*[$,][./0-9A-Za-z$,=+-]{22,}$` +
 		`|^\$[156]\$(rounds=[0-9]+\$)?[!-~]{1,16}\$[./0-9A-Za-z]{22,86}$`)
 )
 
 // LooksHashed reports whether a text begins with a {SCHEME}, or has the form of a hash of crypt(3),
 // such as $6$salt$key. The scheme may be unknown.
 func LooksHashed(text string) bool {
-	return bracedForm.MatchString(text) || cryptForm.MatchString(text)
+	return bracedForm().MatchString(text) || cryptForm().MatchString(text)
 }
 
 // ParseSecret reads a password with a {SCHEME} of Dovecot, or a hash of crypt(3). The schemes
@@ -83,7 +83,7 @@ func ParseSecret(text string) (Secret, error) {
 		return s.Lock(), nil
 	}
 	name, data := "CRYPT", text
-	if braces := bracedForm.FindString(text); braces != "" {
+	if braces := bracedForm().FindString(text); braces != "" {
 		name, data = strings.ToUpper(braces[1:len(braces)-1]), text[len(braces):]
 	} else if !strings.HasPrefix(text, "$") {
 		return Secret{}, errors.New("not a hash: it begins neither with a {SCHEME} nor with $")

@@ -3,9 +3,10 @@ package config
 import (
 	"fmt"
 	"net"
-	"regexp"
 	"strings"
 	"time"
+
+	"github.com/starling-mail/starling/internal/base/lazy"
 )
 
 // API configures the HTTP API for control panels and scripts.
@@ -35,7 +36,7 @@ type APIToken struct {
 }
 
 // bearerToken matches the tokens of RFC 6750 §2.1 that are too long to be guessed.
-var bearerToken = regexp.MustCompile(`^[A-Za-z0-9._~+/-]{32,}=*$`)
+var bearerToken = lazy.Regexp(`^[A-Za-z0-9._~+/-]{32,}=*$`)
 
 func (d *decoder) checkAPI(c *Config) {
 	d.checkAPITokens(c.API.Tokens)
@@ -62,7 +63,7 @@ func (d *decoder) checkAPITokens(tokens []APIToken) {
 		d.checkName(key+".name", token.Name, shortName, names)
 		switch {
 		case d.faulty(key + ".secret"):
-		case !bearerToken.MatchString(token.Secret):
+		case !bearerToken().MatchString(token.Secret):
 			d.fault(key+".secret", `allowed: at least 32 letters, digits and ._~+/-, such as the output of "openssl rand -hex 32"`)
 		case secrets[token.Secret]:
 			d.fault(key+".secret", "is also the secret of another token")

@@ -5,10 +5,11 @@ import (
 	"fmt"
 	"net/url"
 	"reflect"
-	"regexp"
 	"slices"
 	"strings"
 	"time"
+
+	"github.com/starling-mail/starling/internal/base/lazy"
 )
 
 // An AuthSource finds users outside of the store and verifies their passwords
@@ -138,7 +139,7 @@ func (d *decoder) checkAuthSources(c *Config) {
 			d.need(key+".dsn", s.DSN)
 			d.need(key+".query", s.Query)
 			d.checkDomain(key, "query", s.Query, s)
-			if quotedPlaceholder.MatchString(s.Query) {
+			if quotedPlaceholder().MatchString(s.Query) {
 				d.fault(key+".query", "has quotes around a placeholder; "+
 					"allowed: a query such as SELECT password FROM users WHERE email = {user}")
 			}
@@ -261,4 +262,4 @@ func (d *decoder) checkSourceURL(key, address string, s *AuthSource) {
 }
 
 // quotedPlaceholder matches '{user} and Dovecot 2.4's '%{user}, but no password scheme such as '{SHA}.
-var quotedPlaceholder = regexp.MustCompile(`'%?\{(user|local|domain|password|protocol)\}`)
+var quotedPlaceholder = lazy.Regexp(`'%?\{(user|local|domain|password|protocol)\}`)

@@ -6,6 +6,8 @@ import (
 	"slices"
 	"strings"
 	"time"
+
+	"github.com/starling-mail/starling/internal/base/lazy"
 )
 
 // check reports the faults that tags cannot describe: values of a complicated form, and values that
@@ -65,20 +67,20 @@ func (d *decoder) checkChoices(key string, list []string, allowed ...string) {
 // A nameForm describes the allowed names of the tables in a list. Names are used in databases,
 // directories, cursors and metrics.
 type nameForm struct {
-	pattern *regexp.Regexp
+	pattern func() *regexp.Regexp
 	text    string
 }
 
 var (
-	longName  = nameForm{regexp.MustCompile(`^[a-z0-9]([a-z0-9-]{0,61}[a-z0-9])?$`), "lower-case letters, digits and hyphens"}
-	shortName = nameForm{regexp.MustCompile(`^[a-z0-9][a-z0-9-]{0,31}$`), "1 to 32 lower-case letters, digits and hyphens"}
+	longName  = nameForm{lazy.Regexp(`^[a-z0-9]([a-z0-9-]{0,61}[a-z0-9])?$`), "lower-case letters, digits and hyphens"}
+	shortName = nameForm{lazy.Regexp(`^[a-z0-9][a-z0-9-]{0,31}$`), "1 to 32 lower-case letters, digits and hyphens"}
 )
 
 // checkName checks the name of a table, and adds it to the names of earlier tables.
 func (d *decoder) checkName(key, name string, form nameForm, earlier map[string]bool) {
 	switch {
 	case d.faulty(key):
-	case !form.pattern.MatchString(name):
+	case !form.pattern().MatchString(name):
 		d.fault(key, "%q; allowed: %s", name, form.text)
 	case earlier[name]:
 		d.fault(key, "%q is given twice", name)

@@ -5,10 +5,11 @@ import (
 	"errors"
 	"fmt"
 	"net/url"
-	"regexp"
 	"slices"
 	"strings"
 	"time"
+
+	"github.com/starling-mail/starling/internal/base/lazy"
 )
 
 // EventBus configures the delivery of events on this node.
@@ -173,10 +174,10 @@ func redacted(address string) string {
 	return address
 }
 
-var headerName = regexp.MustCompile("^[A-Za-z0-9!#$%&'*+.^_`|~-]+$") // RFC 9110 §5.6.2
+var headerName = lazy.Regexp("^[A-Za-z0-9!#$%&'*+.^_`|~-]+$") // RFC 9110 §5.6.2
 
 func (d *decoder) checkHeader(key string, h WebhookHeader) {
-	if !headerName.MatchString(h.Name) || ownHeader(h.Name) {
+	if !headerName().MatchString(h.Name) || ownHeader(h.Name) {
 		d.fault(key+".name", "%q; allowed: the name of a header that Starling does not set itself", h.Name)
 	}
 	if strings.ContainsFunc(h.Value, func(r rune) bool { return r < ' ' && r != '\t' || r == 0x7f }) {

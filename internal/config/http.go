@@ -6,9 +6,10 @@ import (
 	"net/mail"
 	"net/netip"
 	"net/url"
-	"regexp"
 	"strings"
 	"time"
+
+	"github.com/starling-mail/starling/internal/base/lazy"
 )
 
 // Admin configures the HTTP listener for health checks and metrics.
@@ -175,14 +176,14 @@ func (d *decoder) checkHTTP(key, address, example string) bool {
 }
 
 // domainName matches names that an authority can check.
-var domainName = regexp.MustCompile(`^([a-z0-9]([a-z0-9-]{0,61}[a-z0-9])?\.)+[a-z]([a-z0-9-]{0,61}[a-z0-9])$`)
+var domainName = lazy.Regexp(`^([a-z0-9]([a-z0-9-]{0,61}[a-z0-9])?\.)+[a-z]([a-z0-9-]{0,61}[a-z0-9])$`)
 
 func (d *decoder) checkACME(a *ACME) {
 	if len(a.Domains) == 0 {
 		return
 	}
 	for _, name := range a.Domains {
-		if !domainName.MatchString(name) {
+		if !domainName().MatchString(name) {
 			d.fault("acme.domains", "%q; allowed: full names in DNS in lower case, such as \"mail.example.org\"", name)
 		}
 	}

@@ -1,9 +1,10 @@
 package config
 
 import (
-	"regexp"
 	"strconv"
 	"strings"
+
+	"github.com/starling-mail/starling/internal/base/lazy"
 )
 
 // lines maps each key of a TOML document to its line. A key is a path such as
@@ -12,7 +13,7 @@ type lines map[string]int
 
 // parts matches the parts of a TOML document. Up to two quotes may come before the closing quotes
 // of a multi-line string.
-var parts = regexp.MustCompile(strings.Join([]string{
+var parts = lazy.Regexp(strings.Join([]string{
 	`"""(?s:\\.|[^\\])*?"""+`, // a multi-line string
 	`'''(?s:.)*?'''+`,         // a multi-line literal string
 	`"(?:\\.|[^\\"\n])*"`,     // a string
@@ -34,7 +35,7 @@ type part struct {
 func indexLines(doc string) lines {
 	s := scanner{found: lines{}, tables: map[string]int{}}
 	line := 1
-	for _, text := range parts.FindAllString(doc, -1) {
+	for _, text := range parts().FindAllString(doc, -1) {
 		if !strings.ContainsAny(text[:1], " \t\r#") {
 			s.rest = append(s.rest, part{text, line})
 		}

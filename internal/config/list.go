@@ -4,24 +4,25 @@ import (
 	"errors"
 	"fmt"
 	"net/netip"
-	"regexp"
 	"strconv"
 	"strings"
 	"unicode"
 	"unicode/utf8"
+
+	"github.com/starling-mail/starling/internal/base/lazy"
 )
 
 var (
 	// quoteOrComment matches an item in quotes, or else a comment.
-	quoteOrComment = regexp.MustCompile(`(?m)"[^"\n]*"|\B'[^'\n]*'|(^|[ \t])#.*`)
+	quoteOrComment = lazy.Regexp(`(?m)"[^"\n]*"|\B'[^'\n]*'|(^|[ \t])#.*`)
 	// yamlList matches a text whose lines all begin with a dash, and yamlDash these dashes.
-	yamlList = regexp.MustCompile(`^(-[ \t]+\S.*(\n\s*|$))+$`)
-	yamlDash = regexp.MustCompile(`(?m)^[ \t]*-[ \t]+`)
+	yamlList = lazy.Regexp(`^(-[ \t]+\S.*(\n\s*|$))+$`)
+	yamlDash = lazy.Regexp(`(?m)^[ \t]*-[ \t]+`)
 	// assignment matches the beginning of a line in a file for env or a shell, but not base64's
 	// padding.
-	assignment = regexp.MustCompile(`^((export\s+)?[A-Z_][A-Z0-9_]*=[^=\s,;]|\w+=[*\[])`)
+	assignment = lazy.Regexp(`^((export\s+)?[A-Z_][A-Z0-9_]*=[^=\s,;]|\w+=[*\[])`)
 	// gluedComment matches a # in a domain. Before the @ it can be part of a name.
-	gluedComment = regexp.MustCompile(`@[^@]*#[^@]*$`)
+	gluedComment = lazy.Regexp(`@[^@]*#[^@]*$`)
 	// invisible removes the characters without width that come with text from web pages.
 	invisible = strings.NewReplacer("\u200b", "", "\u200e", "", "\u200f", "", "\u2060", "", "\ufeff", "", "\u00ad", "")
 )
@@ -43,15 +44,15 @@ const (
 // does.
 func parseList(text string, hasSpaces bool) ([]string, error) {
 	text = removeComments(invisible.Replace(text))
-	if assignment.MatchString(text) {
+	if assignment().MatchString(text) {
 		return nil, fmt.Errorf("%w; %s", errKeyName, listForms)
 	}
-	isYAML := yamlList.MatchString(text)
+	isYAML := yamlList().MatchString(text)
 	if isYAML {
-		text = yamlDash.ReplaceAllString(text, "")
+		text = yamlDash().ReplaceAllString(text, "")
 	}
 	text, inBrackets := cutBrackets(text)
-	unquoted := quoteOrComment.ReplaceAllString(text, "")
+	unquoted := quoteOrComment().ReplaceAllString(text, "")
 	keepSpaces := hasSpaces && (isYAML || inBrackets || strings.ContainsAny(unquoted, listSeparators))
 	items, err := splitItems(text, keepSpaces)
 	if err != nil {
@@ -69,7 +70,7 @@ func isQuote(c byte) bool { return c == '"' || c == '\'' }
 
 // removeComments removes the comments outside of quotes, and the spaces around the text.
 func removeComments(text string) string {
-	text = quoteOrComment.ReplaceAllStringFunc(text, func(match string) string {
+	text = quoteOrComment().ReplaceAllStringFunc(text, func(match string) string {
 		if isQuote(match[0]) {
 			return match
 		}
@@ -172,7 +173,7 @@ func checkUnquoted(item string) error {
 		return fmt.Errorf("%q contains a stray bracket", item)
 	case item == "=":
 		return errKeyName
-	case gluedComment.MatchString(item):
+	case gluedComment().MatchString(item):
 		return fmt.Errorf("%q needs a space before its comment", item)
 	}
 	return nil

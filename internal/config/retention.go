@@ -3,8 +3,9 @@ package config
 import (
 	"fmt"
 	"reflect"
-	"regexp"
 	"time"
+
+	"github.com/starling-mail/starling/internal/base/lazy"
 )
 
 // suspension is added to a retention that may be meant as months. The sum is above the bounds of the
@@ -12,13 +13,13 @@ import (
 const suspension = 2 * 3650 * 24 * time.Hour
 
 // onlyMinutes matches "6m", but not "360s" or "6m0s".
-var onlyMinutes = regexp.MustCompile(`^\+?[0-9.]+m$`)
+var onlyMinutes = lazy.Regexp(`^\+?[0-9.]+m$`)
 
 // suspendIfAmbiguous changes the retention v, which the document writes as x.
 func suspendIfAmbiguous(x any, v reflect.Value) {
 	text, _ := x.(string)
 	retention := time.Duration(v.Int())
-	if onlyMinutes.MatchString(text) && retention > 0 && retention < time.Hour {
+	if onlyMinutes().MatchString(text) && retention > 0 && retention < time.Hour {
 		v.SetInt(int64(retention + suspension))
 	}
 }

@@ -2,13 +2,14 @@ package config
 
 import (
 	"path/filepath"
-	"regexp"
 	"strings"
 
 	"github.com/BurntSushi/toml"
+
+	"github.com/starling-mail/starling/internal/base/lazy"
 )
 
-var headerLine = regexp.MustCompile(`^\s*\[+\s*([\w.-]+)\s*\]`)
+var headerLine = lazy.Regexp(`^\s*\[+\s*([\w.-]+)\s*\]`)
 
 // ServerPaths returns server.data_dir and server.control_socket as Load would, even if the file has
 // faults elsewhere. So commands can reach a running server while its configuration is being edited.
@@ -34,7 +35,7 @@ func ServerPaths(path string) (dataDir, controlSocket string, err error) {
 	// Each line is read by itself, so that a syntax error costs only its own line.
 	table := ""
 	for line := range strings.Lines(doc) {
-		if header := headerLine.FindStringSubmatch(line); header != nil {
+		if header := headerLine().FindStringSubmatch(line); header != nil {
 			table = "[" + header[1] + "]\n"
 			continue
 		}

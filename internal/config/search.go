@@ -5,9 +5,10 @@ import (
 	"fmt"
 	"net/url"
 	"path"
-	"regexp"
 	"strings"
 	"time"
+
+	"github.com/starling-mail/starling/internal/base/lazy"
 )
 
 // EngineOpenSearch is the value of Search.Engine for a search index in OpenSearch or Elasticsearch.
@@ -79,7 +80,7 @@ type OpenSearch struct {
 
 // indexName matches the allowed names of an index. It is stricter than the servers, since some
 // characters have a special meaning in requests.
-var indexName = regexp.MustCompile(`^[a-z][a-z0-9_-]{0,99}$`)
+var indexName = lazy.Regexp(`^[a-z][a-z0-9_-]{0,99}$`)
 
 func (d *decoder) checkSearch(s *Search) {
 	for i, pattern := range s.ExtractorTypes {
@@ -93,7 +94,7 @@ func (d *decoder) checkSearch(s *Search) {
 	}
 	o := &s.OpenSearch
 	d.report("search.opensearch.url", o.checkURL())
-	if !indexName.MatchString(o.Index) {
+	if !indexName().MatchString(o.Index) {
 		d.fault("search.opensearch.index",
 			"%q; allowed: 1 to 100 lower-case letters, digits, underscores and hyphens, beginning with a letter", o.Index)
 	}

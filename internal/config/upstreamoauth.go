@@ -4,8 +4,9 @@ import (
 	"fmt"
 	"net/url"
 	"reflect"
-	"regexp"
 	"strings"
+
+	"github.com/starling-mail/starling/internal/base/lazy"
 )
 
 // UpstreamOAuth describes the OAuth 2.0 provider of a backend with login = "oauth".
@@ -45,7 +46,7 @@ const (
 )
 
 // tenantForm matches the IDs and domains of tenants, which become part of a URL.
-var tenantForm = regexp.MustCompile(`^[A-Za-z0-9][A-Za-z0-9.-]*$`)
+var tenantForm = lazy.Regexp(`^[A-Za-z0-9][A-Za-z0-9.-]*$`)
 
 // checkUpstreamOAuth reports the faults of a backend that concern login = "oauth".
 func (d *decoder) checkUpstreamOAuth(c *Config, key string, u *Upstream) {
@@ -87,7 +88,7 @@ func (d *decoder) checkProvider(key string, o *UpstreamOAuth) {
 	case o.Tenant == "", d.faulty(key + ".provider"):
 	case o.Provider != ProviderMicrosoft:
 		d.fault(key+".tenant", "is only for provider = %q", ProviderMicrosoft)
-	case !tenantForm.MatchString(o.Tenant):
+	case !tenantForm().MatchString(o.Tenant):
 		d.fault(key+".tenant", "%q; allowed: the tenant's ID, or one of its domains", o.Tenant)
 	}
 	d.checkIssuer(key+".issuer", o.Issuer)

@@ -4,9 +4,9 @@ import (
 	"bytes"
 	"os"
 	"path/filepath"
-	"regexp"
 
 	"github.com/starling-mail/starling/internal/admin/sievescripts"
+	"github.com/starling-mail/starling/internal/base/lazy"
 	"github.com/starling-mail/starling/internal/config"
 	"github.com/starling-mail/starling/internal/node"
 )
@@ -19,7 +19,7 @@ const (
 )
 
 // mailHome finds the directory of the scripts in a configuration that "imapd setup" has written.
-var mailHome = regexp.MustCompile(`(?m)^mail_home = (/[^%]*)/%`)
+var mailHome = lazy.Regexp(`(?m)^mail_home = (/[^%]*)/%`)
 
 // Packaged reports whether the service of Starling's packages uses a configuration file.
 func Packaged(file string) bool { return file == DefaultConfigFile && Installed() }
@@ -46,7 +46,7 @@ func scriptsRoot(c *config.Config, file string) string {
 		return root
 	}
 	conf, _ := os.ReadFile(defaultDovecot) // set up by an earlier version, or on another node
-	if m := mailHome.FindSubmatch(conf); m != nil && bytes.HasPrefix(conf, []byte(DovecotMark)) {
+	if m := mailHome().FindSubmatch(conf); m != nil && bytes.HasPrefix(conf, []byte(DovecotMark)) {
 		return string(m[1])
 	}
 	return ""

@@ -9,9 +9,9 @@ import (
 	"net"
 	"os"
 	"path/filepath"
-	"regexp"
 	"strconv"
 
+	"github.com/starling-mail/starling/internal/base/lazy"
 	"github.com/starling-mail/starling/internal/certificates"
 	"github.com/starling-mail/starling/internal/config"
 )
@@ -84,15 +84,15 @@ func (q *Quickstart) createData(configuration []byte, try func() error) error {
 	return err
 }
 
-var listenAddress = regexp.MustCompile(`(?m)^(\[\[listen\]\]\naddress = "127\.0\.0\.1:)(\d+)"`)
+var listenAddress = lazy.Regexp(`(?m)^(\[\[listen\]\]\naddress = "127\.0\.0\.1:)(\d+)"`)
 
 // onFreePorts replaces each port of a listener in a new configuration that another program uses by
 // the next free one.
 func onFreePorts(configuration []byte) []byte {
 	const tries = 100
 	taken := map[int]bool{} // by the listeners above
-	return listenAddress.ReplaceAllFunc(configuration, func(lines []byte) []byte {
-		m := listenAddress.FindSubmatch(lines)
+	return listenAddress().ReplaceAllFunc(configuration, func(lines []byte) []byte {
+		m := listenAddress().FindSubmatch(lines)
 		first, _ := strconv.Atoi(string(m[2])) // the pattern admits only digits
 		for port := first; port < first+tries; port++ {
 			if !taken[port] && portIsFree(port) {

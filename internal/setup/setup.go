@@ -9,10 +9,10 @@ import (
 	"io"
 	"os"
 	"path/filepath"
-	"regexp"
 	"strings"
 
 	"github.com/starling-mail/starling/internal/admin"
+	"github.com/starling-mail/starling/internal/base/lazy"
 	"github.com/starling-mail/starling/internal/config"
 )
 
@@ -154,7 +154,7 @@ func (s *setup) chooseNames() error {
 		s.Domain = mailDomain(s.Host)
 	}
 	for _, name := range given {
-		if !dnsName.MatchString(name) {
+		if !dnsName().MatchString(name) {
 			return fmt.Errorf("%q is not a full name in DNS, such as mail.example.org", name)
 		}
 	}
@@ -182,7 +182,7 @@ func (s *setup) choosePaths() error {
 	return nil
 }
 
-var dnsName = regexp.MustCompile(`^([a-z0-9]([a-z0-9-]{0,61}[a-z0-9])?\.)+[a-z]([a-z0-9-]{0,61}[a-z0-9])$`)
+var dnsName = lazy.Regexp(`^([a-z0-9]([a-z0-9-]{0,61}[a-z0-9])?\.)+[a-z]([a-z0-9-]{0,61}[a-z0-9])$`)
 
 // mailDomain guesses the domain of the users' addresses from the name of their server.
 func mailDomain(host string) string {

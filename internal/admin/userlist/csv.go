@@ -5,11 +5,11 @@ import (
 	"errors"
 	"fmt"
 	"io"
-	"regexp"
 	"slices"
 	"strings"
 
 	"github.com/starling-mail/starling/internal/auth"
+	"github.com/starling-mail/starling/internal/base/lazy"
 	"github.com/starling-mail/starling/internal/transfer/table"
 	"github.com/starling-mail/starling/mailbox"
 	"github.com/starling-mail/starling/quota"
@@ -136,7 +136,7 @@ var hashKindSchemes = map[string]string{"md5": "{PLAIN-MD5}", "sha-1": "{SHA.HEX
 func (l *reading) password(text, hashKind string) (auth.Secret, error) {
 	switch {
 	case l.o.Literal:
-	case l.o.Source && lockMark.MatchString(text):
+	case l.o.Source && lockMark().MatchString(text):
 		return auth.Secret{}, errors.New("the password looks like a lock: use the column disabled")
 	case l.o.Scheme != "" || auth.LooksHashed(text):
 		return l.hash(text)
@@ -151,7 +151,7 @@ func (l *reading) password(text, hashKind string) (auth.Secret, error) {
 }
 
 // lockMark matches the texts with which administrators lock a password in a passwd-file.
-var lockMark = regexp.MustCompile(`^(\*LK\*.*|[!*]+|x|DISABLED|LOCKED)$`)
+var lockMark = lazy.Regexp(`^(\*LK\*.*|[!*]+|x|DISABLED|LOCKED)$`)
 
 // parseLimits reads the cells with an account's own limits. A limit whose cell is empty stays as it
 // is. parseLimits returns nil if all cells are empty.

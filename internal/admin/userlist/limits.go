@@ -8,6 +8,7 @@ import (
 	"strings"
 
 	"github.com/starling-mail/starling/internal/admin"
+	"github.com/starling-mail/starling/internal/base/lazy"
 	"github.com/starling-mail/starling/mailbox"
 	"github.com/starling-mail/starling/quota"
 )
@@ -23,7 +24,7 @@ var noLimit = strings.Fields(`none unlimited infinite keine unbegrenzt aucune il
 const smallQuota = 1 << 20
 
 // size matches a size, without a remark such as Exchange's "50 GB (53,687,091,200 bytes)".
-var size = regexp.MustCompile(`^([0-9][0-9.,'’\x{a0}\x{202f} ]*?) ?(?:([KMGTPE]?)(?:I?B|I?O)?|BYTES?|OCTETS)(?: ?\(.*\))?$`)
+var size = lazy.Regexp(`^([0-9][0-9.,'’\x{a0}\x{202f} ]*?) ?(?:([KMGTPE]?)(?:I?B|I?O)?|BYTES?|OCTETS)(?: ?\(.*\))?$`)
 
 // Limits of 0, which refuse all mail. A 0 without a word means that there is no limit, as on other
 // servers.
@@ -41,7 +42,7 @@ func parseStorage(text, headingUnit string) (int64, error) {
 	if slices.Contains(noLimit, strings.ToLower(text)) {
 		return -1, nil
 	}
-	m := size.FindStringSubmatch(strings.ToUpper(text))
+	m := size().FindStringSubmatch(strings.ToUpper(text))
 	if m == nil {
 		return quota.ParseSize(text) // returns the error
 	}
@@ -79,7 +80,7 @@ func parseCount(column, text string) (int64, error) {
 }
 
 // ambiguous matches a number with one separator, which may be for thousands or for decimals.
-var ambiguous = regexp.MustCompile(`^([1-9][0-9]{0,2})[.,]([0-9]{3})$`)
+var ambiguous = lazy.Regexp(`^([1-9][0-9]{0,2})[.,]([0-9]{3})$`)
 
 // numbers has the other forms of numbers, with their decimal separator.
 var numbers = []struct {
@@ -97,7 +98,7 @@ var plainSeparators = strings.NewReplacer("’", "'", "\u00a0", " ", "\u202f", "
 
 // plainInteger returns the digits of a whole number, or "" if the text is not one.
 func plainInteger(text string) string {
-	if m := ambiguous.FindStringSubmatch(text); m != nil {
+	if m := ambiguous().FindStringSubmatch(text); m != nil {
 		return m[1] + m[2]
 	}
 	number, err := plainDecimal(text)
@@ -111,7 +112,7 @@ func plainInteger(text string) string {
 // separator as a point.
 func plainDecimal(text string) (string, error) {
 	text = plainSeparators.Replace(text)
-	if m := ambiguous.FindStringSubmatch(text); m != nil {
+	if m := ambiguous().FindStringSubmatch(text); m != nil {
 		return "", fmt.Errorf("this may be %s%s or %s.%s: write it without a separator, or with one decimal", m[1], m[2], m[1], m[2])
 	}
 	for _, n := range numbers {

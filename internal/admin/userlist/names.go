@@ -1,11 +1,11 @@
 package userlist
 
 import (
-	"regexp"
 	"slices"
 	"strings"
 
 	"github.com/starling-mail/starling/internal/admin/addresslist"
+	"github.com/starling-mail/starling/internal/base/lazy"
 	"github.com/starling-mail/starling/internal/transfer/table"
 )
 
@@ -55,7 +55,7 @@ func isJSONExport(list *table.List) bool {
 }
 
 // prefixed matches an address with its kind. Microsoft's exports join such addresses by "+".
-var prefixed = regexp.MustCompile(`(?i)(?:^|\+)([a-z0-9]{2,5}):`)
+var prefixed = lazy.Regexp(`(?i)(?:^|\+)([a-z0-9]{2,5}):`)
 
 // splitAliases reads a cell with aliases.
 func splitAliases(cell string) (list []string) {
@@ -76,7 +76,7 @@ func splitAliases(cell string) (list []string) {
 // splitTyped reads aliases from people or from other programs. Of addresses with a kind, such as
 // smtp:a@example.org and SIP:a@example.org, it returns those for mail. mailto: is no such kind.
 func splitTyped(text string) (list []string) {
-	text = prefixed.ReplaceAllString(text, " $1:")
+	text = prefixed().ReplaceAllString(text, " $1:")
 	for _, alias := range addresslist.Split(strings.ReplaceAll(text, "|", " ")) {
 		kind, address, hasKind := strings.Cut(alias, ":")
 		switch {

@@ -2,19 +2,20 @@ package userlist
 
 import (
 	"fmt"
-	"regexp"
 	"strings"
+
+	"github.com/starling-mail/starling/internal/base/lazy"
 )
 
 // variable matches a variable in a field of a passwd-file, also one that is not supported.
-var variable = regexp.MustCompile(`%(?:\{[^}]*\}|[LU]?[und]|.?)`)
+var variable = lazy.Regexp(`%(?:\{[^}]*\}|[LU]?[und]|.?)`)
 
 // expand replaces Dovecot's variables for the name of the user. Dovecot 2.4 has %{user}, with
 // filters as in %{user | domain | lower}. Dovecot 2.3 has %u, its local part %n, and its domain %d;
 // after the percent sign, L stands for lower case, and U for upper case.
 func expand(value, user string) (string, error) {
 	var err error
-	out := variable.ReplaceAllStringFunc(value, func(v string) string {
+	out := variable().ReplaceAllStringFunc(value, func(v string) string {
 		text, known := evaluate(v, user)
 		if !known {
 			err = fmt.Errorf("the variable %s is not supported; allowed: %%{user} with the filters username, domain, "+

@@ -2,8 +2,9 @@ package source
 
 import (
 	"errors"
-	"regexp"
 	"strings"
+
+	"github.com/starling-mail/starling/internal/base/lazy"
 )
 
 // A lookup by domain has one entry for all users of a domain. A password or a user's name in it would
@@ -13,14 +14,14 @@ var errPersonalField = errors.New("without {user} or {local}, a lookup can only 
 	"it cannot have password, allowed, pass, master or a user's name, not even as NULL")
 
 var (
-	fromKeyword    = regexp.MustCompile(`(?i)\bFROM\b`)
-	personalColumn = regexp.MustCompile("(?i)\\b(password|allowed|pass|master|destuser|user|username|name)[\"`]?\\s*(,|$)")
+	fromKeyword    = lazy.Regexp(`(?i)\bFROM\b`)
+	personalColumn = lazy.Regexp("(?i)\\b(password|allowed|pass|master|destuser|user|username|name)[\"`]?\\s*(,|$)")
 )
 
 // checkDomainQuery finds the usual mistakes early. Only a row shows all columns, see isPersonal.
 func checkDomainQuery(query string) error {
-	columns := fromKeyword.Split(query, 2)[0]
-	if personalColumn.MatchString(columns) || strings.Contains(query, "{password}") {
+	columns := fromKeyword().Split(query, 2)[0]
+	if personalColumn().MatchString(columns) || strings.Contains(query, "{password}") {
 		return errPersonalField
 	}
 	return nil

@@ -1,14 +1,15 @@
 package source
 
 import (
-	"regexp"
 	"slices"
 	"strings"
+
+	"github.com/starling-mail/starling/internal/base/lazy"
 )
 
 // harmless matches Dovecot's fields that say nothing about a login or its server: those of the userdb,
 // and those that only tune Dovecot itself.
-var harmless = regexp.MustCompile(`^(userdb_.*|event_.*|quota.*|uid|gid|home|mail|nodelay|proxy_(nopipelining|refresh|always))$`)
+var harmless = lazy.Regexp(`^(userdb_.*|event_.*|quota.*|uid|gid|home|mail|nodelay|proxy_(nopipelining|refresh|always))$`)
 
 // renames reports whether one of Dovecot's fields changes the user's name, or a part of it.
 func renames(field string) bool { return field == "user" || field == "username" || field == "domain" }
@@ -29,18 +30,18 @@ func (e *Entry) setField(login, field, value string) {
 		e.Names = []string{value + "@" + domain}
 	case field == "domain":
 		e.Names = []string{local + "@" + value}
-	case !harmless.MatchString(field) && !slices.Contains(e.ignored, field):
+	case !harmless().MatchString(field) && !slices.Contains(e.ignored, field):
 		e.ignored = append(e.ignored, field)
 	}
 }
 
 // unsupportedColumn matches the columns of a query that are fields of Dovecot without an effect here.
-var unsupportedColumn = regexp.MustCompile("(?i)\\bAS\\s+[\"`]?" +
+var unsupportedColumn = lazy.Regexp("(?i)\\bAS\\s+[\"`]?" +
 	`(hostip|source_ip|proxy_(?:mech|timeout|not_trusted)|director_tag|reason|password_noscheme|k5principals|forward_\w+)\b`)
 
 // Ignored returns the fields of Dovecot that the query names, and that have no effect.
 func (s *SQL) Ignored() (fields []string) {
-	for _, m := range unsupportedColumn.FindAllStringSubmatch(s.query, -1) {
+	for _, m := range unsupportedColumn().FindAllStringSubmatch(s.query, -1) {
 		fields = append(fields, strings.ToLower(m[1]))
 	}
 	return fields

@@ -3,11 +3,11 @@ package source
 import (
 	"errors"
 	"fmt"
-	"regexp"
 
 	"github.com/go-ldap/ldap/v3"
 
 	"github.com/starling-mail/starling/internal/auth"
+	"github.com/starling-mail/starling/internal/base/lazy"
 )
 
 // bind checks a password by a bind with the DN of the user. Errors include the text of the server.
@@ -50,7 +50,7 @@ var wrongCredentialCodes = []uint16{
 
 // refusalReason returns the meaning of an error with one of wrongCredentialCodes.
 func (d *LDAP) refusalReason(err error) error {
-	match := activeDirectoryReason.FindStringSubmatch(err.Error())
+	match := activeDirectoryReason().FindStringSubmatch(err.Error())
 	if match != nil && activeDirectoryErrors[match[1]] != nil {
 		return activeDirectoryErrors[match[1]]
 	}
@@ -80,7 +80,7 @@ func policyError(controls []ldap.Control) error {
 // Active Directory refuses all logins with the same result code, and adds the reason as a number in
 // the text. These numbers do not mean that the password is wrong.
 var (
-	activeDirectoryReason = regexp.MustCompile(`AcceptSecurityContext error, data ([0-9a-f]+),`)
+	activeDirectoryReason = lazy.Regexp(`AcceptSecurityContext error, data ([0-9a-f]+),`)
 	activeDirectoryErrors = map[string]error{
 		"51f": errors.New("no logon server is available"),
 		"530": auth.ErrDisabled, // not at this time of day

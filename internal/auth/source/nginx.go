@@ -8,12 +8,12 @@ import (
 	"fmt"
 	"net/http"
 	"net/netip"
-	"regexp"
 	"strconv"
 	"strings"
 	"time"
 
 	"github.com/starling-mail/starling/internal/auth"
+	"github.com/starling-mail/starling/internal/base/lazy"
 	"github.com/starling-mail/starling/internal/base/pause"
 )
 
@@ -80,7 +80,7 @@ func (n *Nginx) Find(ctx context.Context, l Login) (e Entry, err error) {
 			}
 		case status == "":
 			return e, errors.New("the answer has no Auth-Status")
-		case temporary.MatchString(status), strings.HasPrefix(h.Get("Auth-Error-Code"), "4"):
+		case temporary().MatchString(status), strings.HasPrefix(h.Get("Auth-Error-Code"), "4"):
 			return e, fmt.Errorf("the service answers %q", status)
 		default:
 			return e, fmt.Errorf("%w: %w", ErrRefused, nginxRefusal(status, authWait(h)))
@@ -127,7 +127,7 @@ func nginxRefusal(status string, wait time.Duration) *auth.RefusedError {
 
 // temporary matches the texts of services that cannot verify the password at present. nginx shows
 // them to the client, without distinguishing them from refusals.
-var temporary = regexp.MustCompile(`(?i)temporar|unavailable|again later|internal|server error`)
+var temporary = lazy.Regexp(`(?i)temporar|unavailable|again later|internal|server error`)
 
 // ask returns the service's answer. As in nginx, only its header counts, not the status or the body.
 func (n *Nginx) ask(ctx context.Context, l Login, attempt int) (*http.Response, error) {

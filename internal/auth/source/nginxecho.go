@@ -3,9 +3,10 @@ package source
 import (
 	"encoding/base64"
 	"encoding/hex"
-	"regexp"
 	"slices"
 	"strings"
+
+	"github.com/starling-mail/starling/internal/base/lazy"
 )
 
 // isEcho reports whether the Auth-Pass of an answer only repeats the client's password. Services
@@ -39,11 +40,11 @@ func decodings(s string) []string {
 	return list
 }
 
-var percentEscape = regexp.MustCompile(`%[[:xdigit:]]{2}`)
+var percentEscape = lazy.Regexp(`%[[:xdigit:]]{2}`)
 
 // percentDecode leaves invalid escapes as they are, as PHP and Python do.
 func percentDecode(s string) string {
-	return percentEscape.ReplaceAllStringFunc(s, func(escape string) string {
+	return percentEscape().ReplaceAllStringFunc(s, func(escape string) string {
 		octet, _ := hex.DecodeString(escape[1:]) // the pattern admits only hexadecimal digits
 		return string(octet)
 	})

@@ -92,7 +92,7 @@ const unnumbered = ""
 // parameterize replaces the placeholders of a template by parameters, each a marker and a number.
 // parts has the placeholder of each parameter.
 func parameterize(template, marker string) (query string, parts []string) {
-	query = placeholder.ReplaceAllStringFunc(template, func(place string) string {
+	query = placeholder().ReplaceAllStringFunc(template, func(place string) string {
 		if marker == unnumbered {
 			parts = append(parts, place)
 			return "?"

@@ -2,37 +2,38 @@ package source
 
 import (
 	"errors"
-	"regexp"
 	"strings"
 
 	"github.com/go-sql-driver/mysql"
 	"github.com/jackc/pgx/v5/pgconn"
+
+	"github.com/starling-mail/starling/internal/base/lazy"
 )
 
 var (
 	// stringOrComment matches the text in which parentheses and commas have no meaning.
-	stringOrComment = regexp.MustCompile(`(?s)'[^']*'|--[^\n]*|/\*.*?\*/`)
-	innermost       = regexp.MustCompile(`\([^()]*\)`)
+	stringOrComment = lazy.Regexp(`(?s)'[^']*'|--[^\n]*|/\*.*?\*/`)
+	innermost       = lazy.Regexp(`\([^()]*\)`)
 	// selectList matches the columns of a query without parentheses.
-	selectList = regexp.MustCompile(`(?is)\bSELECT\b(?:\s+(?:DISTINCT|ALL)\b)?(.*?)(?:\b(?:FROM|WHERE|UNION)\b|$)`)
+	selectList = lazy.Regexp(`(?is)\bSELECT\b(?:\s+(?:DISTINCT|ALL)\b)?(.*?)(?:\b(?:FROM|WHERE|UNION)\b|$)`)
 	// passingColumn matches a column that only passes a value on: the bare password, or one of Dovecot's
 	// fields for that purpose.
-	passingColumn = regexp.MustCompile(`(?i)^\s*\{password\}\s*AS\b|\b(pass|userdb_\w+)\W*$`)
+	passingColumn = lazy.Regexp(`(?i)^\s*\{password\}\s*AS\b|\b(pass|userdb_\w+)\W*$`)
 )
 
 // comparesPassword reports whether a query may check the password: it has a {password} outside the
 // columns that only pass it on. Source.refusesOtherPassword has the last word.
 func comparesPassword(query string) bool {
-	code := stringOrComment.ReplaceAllString(query, " ")
-	for innermost.MatchString(code) {
-		code = innermost.ReplaceAllStringFunc(code, func(group string) string {
+	code := stringOrComment().ReplaceAllString(query, " ")
+	for innermost().MatchString(code) {
+		code = innermost().ReplaceAllStringFunc(code, func(group string) string {
 			return " [" + strings.Repeat("{password}", strings.Count(group, "{password}")) + "] "
 		})
 	}
 	passed := 0
-	for _, list := range selectList.FindAllStringSubmatch(code, -1) {
+	for _, list := range selectList().FindAllStringSubmatch(code, -1) {
 		for column := range strings.SplitSeq(list[1], ",") {
-			if passingColumn.MatchString(column) {
+			if passingColumn().MatchString(column) {
 				passed += strings.Count(column, "{password}")
 			}
 		}

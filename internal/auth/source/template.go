@@ -2,12 +2,13 @@ package source
 
 import (
 	"fmt"
-	"regexp"
 	"strings"
+
+	"github.com/starling-mail/starling/internal/base/lazy"
 )
 
 // placeholder matches the places of a filter, DN or query that receive a part of the login.
-var placeholder = regexp.MustCompile(`\{(user|local|domain|password|protocol)\}`)
+var placeholder = lazy.Regexp(`\{(user|local|domain|password|protocol)\}`)
 
 // part returns the part of the login that a placeholder names.
 func part(place string, l Login) string {
@@ -32,7 +33,7 @@ func part(place string, l Login) string {
 
 // fill replaces the placeholders of a template by the escaped parts of a login.
 func fill(template string, l Login, escape func(string) string) string {
-	return placeholder.ReplaceAllStringFunc(template, func(place string) string { return escape(part(place, l)) })
+	return placeholder().ReplaceAllStringFunc(template, func(place string) string { return escape(part(place, l)) })
 }
 
 // checkTemplate returns an error if a template does not depend on the user.

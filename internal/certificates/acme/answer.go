@@ -4,20 +4,21 @@ import (
 	"crypto/ecdsa"
 	"io"
 	"net/http"
-	"regexp"
 	"strings"
 
 	"github.com/mholt/acmez/v3/acme"
+
+	"github.com/starling-mail/starling/internal/base/lazy"
 )
 
 // token matches the tokens of RFC 8555 §8.3.
-var token = regexp.MustCompile(`^[A-Za-z0-9_-]{1,128}$`)
+var token = lazy.Regexp(`^[A-Za-z0-9_-]{1,128}$`)
 
 // ServeHTTP answers the authority (RFC 8555 §8.3). The answer depends only on the token and the
 // account, so every node can give it.
 func (m *Manager) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 	asked, ok := strings.CutPrefix(r.URL.Path, "/.well-known/acme-challenge/")
-	if !ok || !token.MatchString(asked) {
+	if !ok || !token().MatchString(asked) {
 		http.NotFound(w, r)
 		return
 	}

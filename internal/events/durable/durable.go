@@ -4,13 +4,13 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"regexp"
 	"time"
 
 	"github.com/rs/zerolog"
 
 	"github.com/starling-mail/starling/eventbus"
 	"github.com/starling-mail/starling/internal/base/defaults"
+	"github.com/starling-mail/starling/internal/base/lazy"
 	"github.com/starling-mail/starling/internal/mailstore"
 	"github.com/starling-mail/starling/mailbox"
 )
@@ -146,12 +146,12 @@ func set[T int | time.Duration](v *T, def T) {
 	}
 }
 
-var nameForm = regexp.MustCompile(`^[a-z0-9][a-z0-9.:_-]{0,63}$`)
+var nameForm = lazy.Regexp(`^[a-z0-9][a-z0-9.:_-]{0,63}$`)
 
 // CheckName checks the name of a group: at most 64 characters, which are lower-case letters,
 // digits, or one of ".:_-". The first character is a letter or a digit.
 func CheckName(name string) error {
-	if !nameForm.MatchString(name) {
+	if !nameForm().MatchString(name) {
 		return fmt.Errorf("group %q: want at most 64 characters: lower-case letters, digits and \".:_-\"; "+
 			"the first one must be a letter or a digit", name)
 	}

@@ -5,12 +5,12 @@ import (
 	"crypto/hmac"
 	"crypto/sha256"
 	"encoding/binary"
-	"regexp"
 	"slices"
 	"strings"
 	"time"
 
 	"github.com/starling-mail/starling/internal/auth"
+	"github.com/starling-mail/starling/internal/base/lazy"
 	"github.com/starling-mail/starling/internal/base/optional"
 	"github.com/starling-mail/starling/internal/format/imapwire"
 	"github.com/starling-mail/starling/mailbox"
@@ -54,8 +54,8 @@ func (s *Service) Refused(ctx context.Context, shown auth.Credentials) {
 }
 
 var (
-	appleAccountForm = regexp.MustCompile(`^[[:xdigit:]]{8}(-[[:xdigit:]]{4}){3}-[[:xdigit:]]{12}$`)
-	appleTokenForm   = regexp.MustCompile(`^[[:xdigit:]]{64}$`)
+	appleAccountForm = lazy.Regexp(`^[[:xdigit:]]{8}(-[[:xdigit:]]{4}){3}-[[:xdigit:]]{12}$`)
+	appleTokenForm   = lazy.Regexp(`^[[:xdigit:]]{64}$`)
 )
 
 var _ optional.SpellingRegistrar[imapwire.ApplePush] = (*Service)(nil)
@@ -75,9 +75,9 @@ func (s *Service) RegisterWithSpelling(
 	spelling optional.Spelling,
 ) (topic string, err error) {
 	switch {
-	case !appleAccountForm.MatchString(a.AccountID):
+	case !appleAccountForm().MatchString(a.AccountID):
 		return "", refuse(mailbox.Cannot, "aps-account-id must be a UUID")
-	case !appleTokenForm.MatchString(a.Token):
+	case !appleTokenForm().MatchString(a.Token):
 		return "", refuse(mailbox.Cannot, "aps-device-token must have 64 hexadecimal digits")
 	case a.Subtopic != "com.apple.mobilemail":
 		return "", refuse(mailbox.Cannot, "aps-subtopic must be com.apple.mobilemail")

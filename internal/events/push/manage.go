@@ -6,7 +6,6 @@ import (
 	"crypto/rand"
 	"errors"
 	"fmt"
-	"regexp"
 	"slices"
 	"strings"
 	"time"
@@ -14,6 +13,7 @@ import (
 
 	"github.com/emersion/go-imap/v2"
 
+	"github.com/starling-mail/starling/internal/base/lazy"
 	"github.com/starling-mail/starling/internal/mailstore"
 	"github.com/starling-mail/starling/mailbox"
 )
@@ -125,8 +125,8 @@ func (s *Service) serversOf(kind string) (urls []string) {
 }
 
 var (
-	topicForm = regexp.MustCompile(`^[-_A-Za-z0-9]{1,64}$`)
-	tokenForm = regexp.MustCompile(`^[!-~]{0,200}$`)
+	topicForm = lazy.Regexp(`^[-_A-Za-z0-9]{1,64}$`)
+	tokenForm = lazy.Regexp(`^[!-~]{0,200}$`)
 )
 
 // validate checks a device for ntfy or Gotify. servers are the allowed ones of its kind.
@@ -138,13 +138,13 @@ func validate(d *Device, servers []string) error {
 		return fault("server", "the configuration has no server of this kind in [push]")
 	case !slices.Contains(servers, d.Server):
 		return fault("server", "the server must be "+strings.Join(servers, " or "))
-	case d.Kind == Ntfy && !topicForm.MatchString(d.Topic):
+	case d.Kind == Ntfy && !topicForm().MatchString(d.Topic):
 		return fault("topic", `ntfy needs a topic of at most 64 letters, digits, "-" and "_"`)
 	case d.Kind == Gotify && d.Token == "":
 		return fault("token", gotifyNeeds)
 	case d.Kind == Gotify && d.Topic != "":
 		return fault("topic", gotifyNeeds)
-	case !tokenForm.MatchString(d.Token):
+	case !tokenForm().MatchString(d.Token):
 		return fault("token", "a token has at most 200 characters of ASCII, and no spaces")
 	case !slices.Contains(detailLevels, d.Shows):
 		return fault("shows", "a notice can show: "+strings.Join(detailLevels, ", "))

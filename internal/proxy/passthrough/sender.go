@@ -4,9 +4,9 @@ import (
 	"bytes"
 	"fmt"
 	"io"
-	"regexp"
 	"strings"
 
+	"github.com/starling-mail/starling/internal/base/lazy"
 	"github.com/starling-mail/starling/internal/frontend"
 )
 
@@ -19,7 +19,7 @@ const maxHeader = 256 << 10
 const wrongSender frontend.Reason = "the message has another sender than the user"
 
 // mailCommand matches MAIL, and captures the reverse-path. Old devices add a space, or omit the brackets.
-var mailCommand = regexp.MustCompile(`^(?i)MAIL FROM: *(?:<([^<> ]*)>|([^<> ]+))(?: .*)?$`)
+var mailCommand = lazy.Regexp(`^(?i)MAIL FROM: *(?:<([^<> ]*)>|([^<> ]+))(?: .*)?$`)
 
 // allowsCommand reports whether a command may reach the server if only sender may send.
 func allowsCommand(sender, name, line string) bool {
@@ -27,7 +27,7 @@ func allowsCommand(sender, name, line string) bool {
 	case "BURL": // the message would not pass the proxy
 		return false
 	case "MAIL":
-		match := mailCommand.FindStringSubmatch(line)
+		match := mailCommand().FindStringSubmatch(line)
 		if match == nil {
 			return false
 		}

@@ -4,9 +4,10 @@ import (
 	"io"
 	"mime"
 	"net/mail"
-	"regexp"
 	"slices"
 	"strings"
+
+	"github.com/starling-mail/starling/internal/base/lazy"
 )
 
 // originatorFields name the sender of a message.
@@ -15,9 +16,9 @@ var originatorFields = []string{"from", "sender", "resent-from", "resent-sender"
 var (
 	// headerField matches an unfolded field. The server may read other lines differently: for example,
 	// it removes a leading dot, and may end a line at a bare CR or LF.
-	headerField = regexp.MustCompile(`^([[:alnum:]][!-9;-~]*):([^\r\n\x00]*)$`)
+	headerField = lazy.Regexp(`^([[:alnum:]][!-9;-~]*):([^\r\n\x00]*)$`)
 	// fieldLike matches a line that may be meant as a field.
-	fieldLike = regexp.MustCompile(`^[^ :]+ *:`)
+	fieldLike = lazy.Regexp(`^[^ :]+ *:`)
 )
 
 var unfolder = strings.NewReplacer("\r\n ", " ", "\r\n\t", " ")
@@ -33,8 +34,8 @@ func repairHeader(header, sender string) (repaired string, ok bool) {
 	for rest := strings.TrimPrefix(header, byteOrderMark); rest != ""; {
 		folded := firstField(rest)
 		line := unfolder.Replace(strings.TrimSuffix(folded, "\r\n"))
-		field := headerField.FindStringSubmatch(line)
-		if field == nil && fieldLike.MatchString(line) {
+		field := headerField().FindStringSubmatch(line)
+		if field == nil && fieldLike().MatchString(line) {
 			return "", false
 		}
 		if field == nil { // the body begins without an empty line
@@ -81,7 +82,7 @@ var nameQuoter = strings.NewReplacer(`\`, `\\`, `"`, `\"`)
 // false if the value may have another address.
 func repairAddress(value, sender string) (address string, ok bool) {
 	name := value
-	if parts := nameAndAddress.FindStringSubmatch(value); parts != nil && strings.EqualFold(parts[2], sender) {
+	if parts := nameAndAddress().FindStringSubmatch(value); parts != nil && strings.EqualFold(parts[2], sender) {
 		name = parts[1]
 	}
 	if strings.ContainsAny(name, "@<>") {
@@ -96,13 +97,13 @@ func repairAddress(value, sender string) (address string, ok bool) {
 
 // Devices do not quote names such as "Scanner [2F]". That is harmless unless a name has addressSyntax,
 // by which a server might find a second address in it.
-var nameAndAddress = regexp.MustCompile(`^([^<>]*)<([^<>]+)>\s*$`)
+var nameAndAddress = lazy.Regexp(`^([^<>]*)<([^<>]+)>\s*$`)
 
 const addressSyntax = `@,;:"()\`
 
 // isAddress reports whether the value of a field is this one address, with any display name.
 func isAddress(value, address string) bool {
-	if parts := nameAndAddress.FindStringSubmatch(value); parts != nil && strings.EqualFold(parts[2], address) {
+	if parts := nameAndAddress().FindStringSubmatch(value); parts != nil && strings.EqualFold(parts[2], address) {
 		name := strings.TrimSpace(parts[1])
 		if strings.EqualFold(name, address) || !strings.ContainsAny(name, addressSyntax) {
 			return true

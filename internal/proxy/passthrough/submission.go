@@ -5,8 +5,9 @@ import (
 	"context"
 	"fmt"
 	"net/netip"
-	"regexp"
 	"strings"
+
+	"github.com/starling-mail/starling/internal/base/lazy"
 )
 
 // submission is message submission by SMTP (RFC 6409, RFC 4954).
@@ -155,7 +156,7 @@ func (submission) hello(s *server, name string) ([]string, error) {
 }
 
 // heloName matches the names of clients that are passed on: domains and address literals.
-var heloName = regexp.MustCompile(`^[\w.:\[\]-]+$`)
+var heloName = lazy.Regexp(`^[\w.:\[\]-]+$`)
 
 // maxHeloName is the limit of RFC 5321 §4.5.3.1.2.
 const maxHeloName = 255
@@ -234,7 +235,7 @@ func (p submission) describeClient(s *server, c *client, user string) (response,
 	s.described = true
 	// Postfix and Dovecot begin the dialogue again, and now take it for the client's.
 	name := s.hostname
-	if len(c.helo) <= maxHeloName && heloName.MatchString(c.helo) {
+	if len(c.helo) <= maxHeloName && heloName().MatchString(c.helo) {
 		name = c.helo
 	}
 	s.features, err = p.hello(s, name)

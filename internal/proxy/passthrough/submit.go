@@ -5,11 +5,11 @@ import (
 	"bytes"
 	"errors"
 	"io"
-	"regexp"
 	"slices"
 	"strconv"
 	"strings"
 
+	"github.com/starling-mail/starling/internal/base/lazy"
 	"github.com/starling-mail/starling/internal/frontend"
 )
 
@@ -25,7 +25,7 @@ var submitFeatures = strings.Fields(`8BITMIME BINARYMIME BURL CHUNKING DELIVERBY
 const maxCommand = 2000
 
 // chunkCommand matches BDAT (RFC 3030 §2).
-var chunkCommand = regexp.MustCompile(`^(?i)BDAT ([0-9]{1,10})( LAST)?$`)
+var chunkCommand = lazy.Regexp(`^(?i)BDAT ([0-9]{1,10})( LAST)?$`)
 
 // A chunk is the data that BDAT announces.
 type chunk struct {
@@ -35,7 +35,7 @@ type chunk struct {
 
 // parseChunk returns false unless line is a valid BDAT command.
 func parseChunk(line string) (chunk, bool) {
-	match := chunkCommand.FindStringSubmatch(line)
+	match := chunkCommand().FindStringSubmatch(line)
 	if match == nil {
 		return chunk{}, false
 	}

@@ -2,12 +2,13 @@ package table
 
 import (
 	"cmp"
-	"regexp"
 	"slices"
 	"strings"
 	"unicode"
 
 	"golang.org/x/text/unicode/norm"
+
+	"github.com/starling-mail/starling/internal/base/lazy"
 )
 
 // A Column is a kind of data in a list of users.
@@ -124,9 +125,9 @@ var (
 
 var (
 	// remark matches a remark after a heading, such as "(MB)" or "[Required]".
-	remark = regexp.MustCompile(`[(\[][^)\]]*[)\]]`)
+	remark = lazy.Regexp(`[(\[][^)\]]*[)\]]`)
 	// unitHeading matches a heading with the unit of the numbers below it, such as "Quota in MB".
-	unitHeading = regexp.MustCompile(`^(.+?)(?:in|en|em|w)?(?:([kmgt])(?:i?b|o)?|b|bytes?|octets|oktett?en?)$`)
+	unitHeading = lazy.Regexp(`^(.+?)(?:in|en|em|w)?(?:([kmgt])(?:i?b|o)?|b|bytes?|octets|oktett?en?)$`)
 )
 
 // heading returns a text in the form of the table headings: lower case, without accents, spaces and
@@ -146,12 +147,12 @@ func heading(text string) string {
 // columnOf returns the column for a heading, with the position of the heading in its table. The
 // unit is K, M, G or T for the column Quota with such numbers, and B for a number of bytes.
 func columnOf(text string) (c Column, rank int, unit string, ok bool) {
-	for _, word := range []string{heading(text), heading(remark.ReplaceAllString(text, ""))} {
+	for _, word := range []string{heading(text), heading(remark().ReplaceAllString(text, ""))} {
 		c, rank, ok = columnNamed(word)
 		if ok {
 			return c, rank, "", true
 		}
-		if m := unitHeading.FindStringSubmatch(word); m != nil {
+		if m := unitHeading().FindStringSubmatch(word); m != nil {
 			c, rank, ok = columnNamed(m[1])
 			if ok && c == Quota {
 				return c, rank, cmp.Or(strings.ToUpper(m[2]), "B"), true

@@ -6,10 +6,10 @@ import (
 	"fmt"
 	"io"
 	"iter"
-	"regexp"
 	"slices"
 	"strings"
 
+	"github.com/starling-mail/starling/internal/base/lazy"
 	"github.com/starling-mail/starling/internal/base/textfile"
 )
 
@@ -263,7 +263,7 @@ func (r Row) Cell(list ...Column) (Field, error) {
 	if err := CheckText(f.Text); err != nil {
 		return f, err
 	}
-	if text := strings.TrimSpace(f.Text); !f.Quoted && formulaError.MatchString(text) {
+	if text := strings.TrimSpace(f.Text); !f.Quoted && formulaError().MatchString(text) {
 		return Field{}, fmt.Errorf("%s in place of a value: correct the formula in the spreadsheet", text)
 	}
 	return f, nil
@@ -271,7 +271,7 @@ func (r Row) Cell(list ...Column) (Field, error) {
 
 // formulaError matches the text of a cell whose formula has failed, in many languages of Excel and
 // LibreOffice: #N/A, #NV, #REF!, #¿NOMBRE?.
-var formulaError = regexp.MustCompile(`^#(NV|N/[A-Z]!?|[¡¿]?[\p{Lu}0-9/]+[!?])$`)
+var formulaError = lazy.Regexp(`^#(NV|N/[A-Z]!?|[¡¿]?[\p{Lu}0-9/]+[!?])$`)
 
 // Limits for a list. The size alone would not bound the memory, since a line or a cell takes more
 // than its text.

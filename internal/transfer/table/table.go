@@ -6,10 +6,11 @@ package table
 import (
 	"errors"
 	"io"
-	"regexp"
 	"strings"
 	"unicode"
 	"unicode/utf8"
+
+	"github.com/starling-mail/starling/internal/base/lazy"
 )
 
 // Delimiters are the possible separators of columns.
@@ -29,7 +30,7 @@ func Lines(r io.Reader) ([]string, error) {
 // no comment: spreadsheets number their rows below "#", and show failed formulas as "#N/A". The
 // fence of a code block in Markdown, which a pasted list may have, is no content either.
 func Blank(line string) bool {
-	if strings.HasPrefix(line, "```") && fence.MatchString(line) {
+	if strings.HasPrefix(line, "```") && fence().MatchString(line) {
 		return true
 	}
 	line = strings.TrimFunc(line, func(r rune) bool { return unicode.IsSpace(r) || strings.ContainsRune(";,\"", r) })
@@ -37,10 +38,10 @@ func Blank(line string) bool {
 		return line == ""
 	}
 	end := strings.IndexAny(line, ";,\t\"")
-	return end < 0 || line[:end] != "#" && !formulaError.MatchString(line[:end])
+	return end < 0 || line[:end] != "#" && !formulaError().MatchString(line[:end])
 }
 
-var fence = regexp.MustCompile("^```+[a-z]*\\s*$")
+var fence = lazy.Regexp("^```+[a-z]*\\s*$")
 
 // A Field is the content of one column in a line.
 type Field struct {
