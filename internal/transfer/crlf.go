@@ -23,6 +23,7 @@ type crlfReader struct {
 // firstLine is the number of bytes in which Read looks for the end of the first line.
 const firstLine = 4096
 
+// newCRLFReader reads r directly if it is a bufio.Reader.
 func newCRLFReader(r io.Reader) *crlfReader { return &crlfReader{r: bufio.NewReaderSize(r, firstLine)} }
 
 func newExactReader(r io.Reader) *crlfReader {
@@ -52,6 +53,11 @@ func (c *crlfReader) Read(p []byte) (n int, err error) {
 			continue
 		case n > 0 && c.r.Buffered() == 0:
 			return n, nil
+		case c.held == 0:
+			if plain := c.copyLines(p[n:]); plain > 0 {
+				n += plain
+				continue
+			}
 		}
 		b, err := c.r.ReadByte()
 		if err != nil && c.held > 0 {
@@ -82,4 +88,33 @@ func (c *crlfReader) Read(p []byte) (n int, err error) {
 		}
 	}
 	return n, nil
+}
+
+// copyLines converts buffered text up to the next CR that does not end a line, and returns the number of
+// bytes in p.
+func (c *crlfReader) copyLines(p []byte) (n int) {
+	text, _ := c.r.Peek(c.r.Buffered())
+	used := 0
+	for n < len(p)-2 && used < len(text) {
+		line := text[used:min(len(text), used+len(p)-2-n)]
+		lf := bytes.IndexByte(line, '\n')
+		if lf >= 0 {
+			line = bytes.TrimSuffix(line[:lf], []byte("\r"))
+		}
+		if cr := bytes.IndexByte(line, '\r'); cr >= 0 {
+			n += copy(p[n:], line[:cr])
+			used += cr
+			break
+		}
+		n += copy(p[n:], line)
+		if lf < 0 {
+			used += len(line)
+			continue
+		}
+		p[n], p[n+1] = '\r', '\n'
+		n += 2
+		used += lf + 1
+	}
+	c.r.Discard(used)
+	return n
 }

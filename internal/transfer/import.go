@@ -129,6 +129,8 @@ type importer struct {
 	matched  []intentEntry  // messages in the mailbox that the journal does not have yet
 	batch    []Item
 	bytes    int64
+
+	importedBefore bool // the journal had messages of the mailbox before this folder
 }
 
 // counted adds the Count of a folder to the result.
@@ -206,7 +208,7 @@ func (im *importer) folder(ctx context.Context, f Folder, boxes []mailstore.Info
 // known reports whether an earlier run has already imported the message.
 func (im *importer) known(item Item) bool {
 	known := im.journal.has(im.box, item.Key) || im.journal.hadFile(im.box, item)
-	if !known && item.Formerly != nil && im.journal.knows(im.box) {
+	if !known && item.Formerly != nil && im.importedBefore {
 		key, err := item.Formerly()
 		known = err == nil && im.journal.has(im.box, key) // Open returns the error again
 	}
@@ -265,6 +267,7 @@ func (im *importer) open(ctx context.Context, f Folder, boxes []mailstore.Info) 
 	if err := im.settlePending(ctx); err != nil {
 		return err
 	}
+	im.importedBefore = im.journal.knows(im.box)
 	if err := im.countPresent(ctx, info); err != nil {
 		return err
 	}

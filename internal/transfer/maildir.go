@@ -1,7 +1,6 @@
 package transfer
 
 import (
-	"bufio"
 	"cmp"
 	"errors"
 	"io"
@@ -216,15 +215,18 @@ func openMail(path string) (io.ReadCloser, error) {
 	if err != nil {
 		return nil, err
 	}
-	r, err := decompress(bufio.NewReader(file))
+	message := &bufferedMessage{file: file}
+	r, err := decompress(message.add(file))
 	if err != nil {
-		file.Close()
+		message.Close()
 		return nil, &fs.PathError{Op: "read", Path: path, Err: err}
 	}
+	newReader := newCRLFReader
 	if isExported(filepath.Base(path)) {
-		return readCloser{newExactReader(r), file}, nil
+		newReader = newExactReader
 	}
-	return readCloser{newCRLFReader(r), file}, nil
+	message.Reader = newReader(message.add(r))
+	return message, nil
 }
 
 // A readCloser combines a Reader with the Closer of the file that it reads from.

@@ -107,7 +107,9 @@ func (c copies) number(item *Item) int {
 // item reads one message and returns an Item for it, without the Key.
 func (m mboxFile) item(file io.ReaderAt, e mboxEntry, index *mozillaIndex) (Item, error) {
 	item := Item{Weight: e.end - e.start}
-	r, err := m.read(file, e)
+	var buffers buffers
+	defer buffers.release()
+	r, err := m.read(file, e, &buffers)
 	switch {
 	case err != nil:
 		return item, err
@@ -124,7 +126,7 @@ func (m mboxFile) item(file io.ReaderAt, e mboxEntry, index *mozillaIndex) (Item
 	}
 	item.Flags = mailbox.NewFlags(r.meta.flags...)
 	item.Received = m.received(e, &r.meta)
-	item.Sum, item.Size, err = hashOf(newCRLFReader(r))
+	item.Sum, item.Size, err = hashOf(newCRLFReader(buffers.add(r)))
 	item.Open = func() (io.ReadCloser, error) { return m.message(e) }
 	return item, err
 }
@@ -132,7 +134,9 @@ func (m mboxFile) item(file io.ReaderAt, e mboxEntry, index *mozillaIndex) (Item
 // hashOf reads a message, and returns its Sum and its size. It stops if the message is too large.
 func hashOf(r io.Reader) (sum string, size int64, err error) {
 	h := sha256.New()
-	size, err = io.Copy(h, io.LimitReader(r, MaxMessage+1))
+	buffer := bufferPool.Get().(*[bufferSize]byte)
+	defer bufferPool.Put(buffer)
+	size, err = io.CopyBuffer(h, io.LimitReader(r, MaxMessage+1), buffer[:])
 	return hashText(h), size, err
 }
 
@@ -146,7 +150,9 @@ func (m mboxFile) formerSum(e mboxEntry) (string, error) {
 		return "", err
 	}
 	defer file.Close()
-	r := newMboxReader(io.NewSectionReader(file, e.start, e.end-e.start))
+	var buffers buffers
+	defer buffers.release()
+	r := newMboxReader(buffers.add(io.NewSectionReader(file, e.start, e.end-e.start)))
 	r.first, r.former = e.first, true
 	if m.mboxo {
 		r.quoting = mboxO
@@ -174,8 +180,8 @@ func (m mboxFile) received(e mboxEntry, meta *mboxMeta) time.Time {
 
 // read returns a reader for one message. This reader has already read the header, so its field meta
 // has the flags.
-func (m mboxFile) read(file io.ReaderAt, e mboxEntry) (*mboxReader, error) {
-	r := newMboxReader(io.NewSectionReader(file, e.start, e.end-e.start))
+func (m mboxFile) read(file io.ReaderAt, e mboxEntry, buffers *buffers) (*mboxReader, error) {
+	r := newMboxReader(buffers.add(io.NewSectionReader(file, e.start, e.end-e.start)))
 	r.first, r.quoting = e.first, mboxRD
 	if m.mboxo {
 		r.quoting = mboxO
@@ -191,10 +197,12 @@ func (m mboxFile) message(e mboxEntry) (io.ReadCloser, error) {
 	if err != nil {
 		return nil, err
 	}
-	r, err := m.read(file, e)
+	message := &bufferedMessage{file: file}
+	r, err := m.read(file, e, &message.buffers)
 	if err != nil {
-		file.Close()
+		message.Close()
 		return nil, err
 	}
-	return readCloser{newCRLFReader(r), file}, nil
+	message.Reader = newCRLFReader(message.add(r))
+	return message, nil
 }

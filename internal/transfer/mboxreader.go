@@ -95,12 +95,15 @@ func (m *mboxReader) line(line []byte) {
 	m.skipping = m.position.byProgram(m.name) && !formerlyKept
 }
 
+// unfold joins the lines of a header field.
+var unfold = strings.NewReplacer("\r", "", "\n", "")
+
 // endField evaluates the header field that has just ended.
 func (m *mboxReader) endField() {
 	if m.name == "" {
 		return
 	}
-	value := strings.NewReplacer("\r", "", "\n", "").Replace(string(m.value))
+	value := unfold.Replace(string(m.value))
 	m.meta.take(m.name, strings.TrimSpace(value), m.position)
 	m.position.top = m.position.top && mozillaTop(m.name)
 	m.position.before, m.name = m.name, ""
@@ -119,9 +122,26 @@ func (m *mboxReader) unquote(line []byte, whole bool) []byte {
 	return line
 }
 
-func (m *mboxReader) Read(p []byte) (int, error) {
+// Read fills p with the lines that are buffered.
+func (m *mboxReader) Read(p []byte) (n int, err error) {
+	for err == nil && n < len(p) && (n == 0 || m.r.Buffered() > 0) {
+		var more int
+		more, err = m.readLines(p[n:])
+		n += more
+	}
+	if n > 0 && err == io.EOF {
+		err = nil
+	}
+	return n, err
+}
+
+// readLines returns the header, or some lines of the body.
+func (m *mboxReader) readLines(p []byte) (int, error) {
 	if m.head.Len() > 0 {
 		return m.head.Read(p)
+	}
+	if len(m.rest) == 0 {
+		m.rest = m.unquotedLines()
 	}
 	for len(m.rest) == 0 {
 		line, err := m.r.ReadSlice('\n')
@@ -135,4 +155,18 @@ func (m *mboxReader) Read(p []byte) (int, error) {
 	n := copy(p, m.rest)
 	m.rest = m.rest[n:]
 	return n, nil
+}
+
+// unquotedLines takes the buffered whole lines before the next one that begins with ">".
+func (m *mboxReader) unquotedLines() []byte {
+	text, _ := m.r.Peek(m.r.Buffered())
+	if m.midLine || bytes.HasPrefix(text, []byte(">")) {
+		return nil
+	}
+	end := bytes.Index(text, []byte("\n>"))
+	if end < 0 {
+		end = bytes.LastIndexByte(text, '\n')
+	}
+	m.r.Discard(end + 1)
+	return text[:end+1]
 }

@@ -19,6 +19,16 @@ const maxHeader = 256 << 10
 // even on servers that rewrite MIME parts. Drafts and sent mail have no Received fields, so their
 // fingerprint is a hash of all bytes.
 func fingerprintOf(r io.Reader) (fingerprint, error) {
+	f, err := fingerprintOfIntact(r)
+	if err == nil {
+		_, err = io.Copy(io.Discard, r)
+	}
+	return f, err
+}
+
+// fingerprintOfIntact is fingerprintOf for a message that is known to be readable. It usually reads only
+// the header.
+func fingerprintOfIntact(r io.Reader) (fingerprint, error) {
 	whole, delivery := sha256.New(), sha256.New()
 	b := bufio.NewReader(io.TeeReader(r, whole))
 	var hasID, hasReceived bool
@@ -48,11 +58,11 @@ func fingerprintOf(r io.Reader) (fingerprint, error) {
 		}
 		atLineStart = err == nil
 	}
-	if _, err := io.Copy(io.Discard, b); err != nil {
-		return fingerprint{}, err
-	}
 	if hasID && hasReceived {
 		return fingerprint(delivery.Sum(nil)), nil
+	}
+	if _, err := io.Copy(whole, r); err != nil { // whole has all that b has read
+		return fingerprint{}, err
 	}
 	return fingerprint(whole.Sum(nil)), nil
 }

@@ -54,7 +54,7 @@ func (s *batch) add(l spooledMessage) (err error) {
 			l.received, _ = m.Header.Date()
 		}
 	}
-	l.print, err = fingerprintOf(s.text(l))
+	l.print, err = fingerprintOfIntact(s.text(l))
 	if err != nil {
 		return err
 	}
