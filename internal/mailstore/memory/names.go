@@ -56,6 +56,21 @@ func (s *Store) ListName(ctx context.Context, id mailbox.AccountID, name string)
 	return list, err
 }
 
+// ListBelow implements optional.NameLister. It returns as little as the SQL stores.
+func (s *Store) ListBelow(ctx context.Context, id mailbox.AccountID, parent string) ([]mailstore.Info, error) {
+	all, err := s.List(ctx, id)
+	isElsewhere := func(b mailstore.Info) bool { return !strings.HasPrefix(b.Name, parent+mailbox.Delimiter) }
+	return slices.DeleteFunc(all, isElsewhere), err
+}
+
+// ListLevel implements optional.NameLister.
+func (s *Store) ListLevel(ctx context.Context, id mailbox.AccountID, parent string) ([]mailstore.Info, error) {
+	if parent == "" {
+		return s.List(ctx, id)
+	}
+	return s.ListBelow(ctx, id, parent)
+}
+
 // Lookup implements mailstore.Mailboxes.
 func (s *Store) Lookup(ctx context.Context, id mailbox.AccountID, name string) (i mailstore.Info, err error) {
 	const op = "Lookup"

@@ -29,6 +29,22 @@ func (s *Store) ListName(ctx context.Context, account mailbox.AccountID, name st
 	return s.list(ctx, account, boxes, subscriptions, name)
 }
 
+// ListBelow implements optional.NameLister.
+func (s *Store) ListBelow(ctx context.Context, account mailbox.AccountID, parent string) ([]mailstore.Info, error) {
+	const boxes = boxQuery + `WHERE a.id = $1 AND m.name > $2 || '/' AND m.name < $2 || '0' ORDER BY m.name`
+	const subscriptions = `SELECT name FROM subscriptions` + inAccount + ` AND name > $2 || '/' AND name < $2 || '0'`
+	return s.list(ctx, account, boxes, subscriptions, parent)
+}
+
+// ListLevel implements optional.NameLister.
+func (s *Store) ListLevel(ctx context.Context, account mailbox.AccountID, parent string) ([]mailstore.Info, error) {
+	level := func(table string) string {
+		return records.LevelQuery(table, "(SELECT account FROM accounts WHERE id = $1)", "$2::text", "strpos")
+	}
+	boxes := boxQuery + `WHERE a.id = $1 AND m.name = ANY(ARRAY(` + level("mailboxes") + `)) ORDER BY m.name`
+	return s.list(ctx, account, boxes, level("subscriptions"), records.LevelPrefix(parent))
+}
+
 // list joins the results of two queries. Their arguments are the ID of the account, and more.
 func (s *Store) list(
 	ctx context.Context, account mailbox.AccountID, boxes, subscriptions string, more ...any,

@@ -25,7 +25,8 @@ func (s *Store) Create(
 	if err := s.writeAccount(ctx, op, account, func(t Tx, a Account) (err error) {
 		created, err = s.newMailbox(t, op, a, name, use)
 		if err == nil {
-			_, created.Subscribed, err = subscriptions(t, a, name)
+			const query = `SELECT true FROM subscriptions WHERE account = $1 AND name = $2`
+			err = t.Rows(query, Into(&created.Subscribed), a.Number, name)
 		}
 		return err
 	}); err != nil {
@@ -61,20 +62,31 @@ func (s *Store) defaultUse(t Tx, a Account, name string, taken []imap.MailboxAtt
 	return use, nil
 }
 
+// specialUse returns the special uses of a new mailbox: the wanted ones, or else those of its name.
+func (s *Store) specialUse(t Tx, op string, a Account, name string, wanted []imap.MailboxAttr) ([]imap.MailboxAttr, error) {
+	if len(wanted) == 0 && len(semantics.DefaultUse(s.o.DefaultMailboxes, name, nil)) == 0 {
+		return nil, nil
+	}
+	var uses []string
+	if err := t.Rows(`SELECT use FROM mailboxes WHERE account = $1 AND use <> ''`, Column(&uses), a.Number); err != nil {
+		return nil, err
+	}
+	taken := semantics.ParseUse(strings.Join(uses, " "))
+	if len(wanted) == 0 {
+		return s.defaultUse(t, a, name, taken)
+	}
+	return semantics.CheckUse(op, wanted, taken)
+}
+
 // newMailbox adds an empty mailbox to a locked account and emits EventCreated.
 func (s *Store) newMailbox(t Tx, op string, a Account, name string, use []imap.MailboxAttr) (b mailstore.Info, err error) {
 	if err := mailbox.CheckName(name); err != nil {
 		return b, err
 	}
-	count, taken, uses := 0, false, ""
-	if err := t.Rows(`SELECT name, use FROM mailboxes WHERE account = $1`, func(r Row) error {
-		var n, u string
-		err := r.Scan(&n, &u)
-		count++
-		taken = taken || n == name
-		uses += u + " "
-		return err
-	}, a.Number); err != nil {
+	const query = `SELECT (SELECT count(*) FROM mailboxes WHERE account = $1),
+		EXISTS (SELECT 1 FROM mailboxes WHERE account = $1 AND name = $2)`
+	count, taken := 0, false
+	if err := t.Rows(query, Into(&count, &taken), a.Number, name); err != nil {
 		return b, err
 	}
 	switch {
@@ -83,13 +95,8 @@ func (s *Store) newMailbox(t Tx, op string, a Account, name string, use []imap.M
 	case count >= s.o.MaxMailboxes:
 		return b, refuse(mailbox.Limit, op, "too many mailboxes")
 	}
-	if len(use) == 0 {
-		use, err = s.defaultUse(t, a, name, semantics.ParseUse(uses))
-		if err != nil {
-			return b, err
-		}
-	}
-	if use, err = semantics.CheckUse(op, use, semantics.ParseUse(uses)); err != nil {
+	use, err = s.specialUse(t, op, a, name, use)
+	if err != nil {
 		return b, err
 	}
 	if err := t.AddMailbox(op, a, count); err != nil {
@@ -206,7 +213,10 @@ func (s *Store) Rename(ctx context.Context, account mailbox.AccountID, from, to 
 			b.Account = account
 			return []any{ID(b.ID[:]), &b.Name}
 		}
-		err = t.Rows(`SELECT id, name FROM mailboxes WHERE account = $1 ORDER BY name`, Collect(&all, columns), a.Number)
+		const bothTrees = `SELECT id, name FROM mailboxes WHERE account = $1 AND name >= $2 AND name < $2 || '0'
+			UNION SELECT id, name FROM mailboxes WHERE account = $1 AND name >= $3 AND name < $3 || '0'
+			ORDER BY name`
+		err = t.Rows(bothTrees, Collect(&all, columns), a.Number, from, to)
 		if err != nil {
 			return err
 		}

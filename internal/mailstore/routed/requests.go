@@ -28,6 +28,24 @@ func (s *Store) ListName(ctx context.Context, account mailbox.AccountID, name st
 	return store.List(ctx, account)
 }
 
+// ListBelow implements optional.NameLister.
+func (s *Store) ListBelow(ctx context.Context, account mailbox.AccountID, parent string) ([]mailstore.Info, error) {
+	store := s.of(account)
+	if lister, ok := store.(optional.NameLister[mailstore.Info]); ok {
+		return lister.ListBelow(ctx, account, parent)
+	}
+	return store.List(ctx, account)
+}
+
+// ListLevel implements optional.NameLister.
+func (s *Store) ListLevel(ctx context.Context, account mailbox.AccountID, parent string) ([]mailstore.Info, error) {
+	store := s.of(account)
+	if lister, ok := store.(optional.NameLister[mailstore.Info]); ok {
+		return lister.ListLevel(ctx, account, parent)
+	}
+	return store.List(ctx, account)
+}
+
 func (s *Store) Lookup(ctx context.Context, account mailbox.AccountID, name string) (mailstore.Info, error) {
 	return s.of(account).Lookup(ctx, account, name)
 }

@@ -73,6 +73,24 @@ func (s *Store) ListName(ctx context.Context, account mailbox.AccountID, name st
 	return list, err
 }
 
+// ListBelow implements optional.NameLister.
+func (s *Store) ListBelow(ctx context.Context, account mailbox.AccountID, parent string) ([]mailstore.Info, error) {
+	list, err := fromAccount(ctx, s, "list mailboxes", account, func(p *postgres.Store) ([]mailstore.Info, error) {
+		return p.ListBelow(ctx, account, parent)
+	})
+	s.routes.addBoxes(list...)
+	return list, err
+}
+
+// ListLevel implements optional.NameLister.
+func (s *Store) ListLevel(ctx context.Context, account mailbox.AccountID, parent string) ([]mailstore.Info, error) {
+	list, err := fromAccount(ctx, s, "list mailboxes", account, func(p *postgres.Store) ([]mailstore.Info, error) {
+		return p.ListLevel(ctx, account, parent)
+	})
+	s.routes.addBoxes(list...)
+	return list, err
+}
+
 func (s *Store) Lookup(ctx context.Context, account mailbox.AccountID, name string) (mailstore.Info, error) {
 	info, err := fromAccount(ctx, s, "find mailbox", account, func(p *postgres.Store) (mailstore.Info, error) {
 		return p.Lookup(ctx, account, name)

@@ -28,6 +28,20 @@ func (s *Store) ListName(ctx context.Context, account mailbox.AccountID, name st
 	return s.list(ctx, account, boxes, subscriptions, name)
 }
 
+// ListBelow implements optional.NameLister.
+func (s *Store) ListBelow(ctx context.Context, account mailbox.AccountID, parent string) ([]mailstore.Info, error) {
+	const boxes = boxQuery + `WHERE m.account = ?1 AND m.name > ?2 || '/' AND m.name < ?2 || '0' ORDER BY m.name`
+	const subscriptions = `SELECT name FROM subscriptions WHERE account = ?1 AND name > ?2 || '/' AND name < ?2 || '0'`
+	return s.list(ctx, account, boxes, subscriptions, parent)
+}
+
+// ListLevel implements optional.NameLister.
+func (s *Store) ListLevel(ctx context.Context, account mailbox.AccountID, parent string) ([]mailstore.Info, error) {
+	level := func(table string) string { return records.LevelQuery(table, "?1", "?2", "instr") }
+	boxes := boxQuery + `WHERE m.account = ?1 AND m.name IN (` + level("mailboxes") + `) ORDER BY m.name`
+	return s.list(ctx, account, boxes, level("subscriptions"), records.LevelPrefix(parent))
+}
+
 // list joins the results of two queries. Their arguments are the number of the account, and more.
 func (s *Store) list(
 	ctx context.Context, account mailbox.AccountID, boxes, subscriptions string, more ...any,

@@ -3,6 +3,7 @@ package storetest
 import (
 	"fmt"
 	"slices"
+	"strings"
 
 	"github.com/emersion/go-imap/v2"
 
@@ -140,5 +141,30 @@ func testListName(f *fixture) {
 			return text
 		}
 		f.equal("entries", fmt.Sprintf("%s:%s, below:%s", name, kinds(false), kinds(true)), want)
+	}
+	all, err := f.store.List(f.ctx, a)
+	f.must(err)
+	for _, parent := range []string{"a", "a/x", "b", "b/deep", "c", "e"} {
+		below, err := lister.ListBelow(f.ctx, a, parent)
+		f.must(err)
+		isElsewhere := func(b mailstore.Info) bool { return !strings.HasPrefix(b.Name, parent+"/") }
+		f.equal("below "+parent, fmt.Sprint(below), fmt.Sprint(slices.DeleteFunc(slices.Clone(all), isElsewhere)))
+	}
+	f.create(a, "\u00e4/\u00f6/x")
+	f.create(a, "\u00e4/\u00f60")
+	for parent, want := range map[string][]string{
+		"":       {"INBOX", "a", "a.", "a/x", "a/y", "a0", "b/deep/er", "c", "c/gone", "d", "\u00e4/\u00f6/x"},
+		"a":      {"a/x", "a/y", "a/z"},
+		"b":      {"b/deep/er"},
+		"e":      nil,
+		"\u00e4": {"\u00e4/\u00f6/x", "\u00e4/\u00f60"},
+	} {
+		level, err := lister.ListLevel(f.ctx, a, parent)
+		f.must(err)
+		for _, name := range want {
+			if !slices.ContainsFunc(level, func(b mailstore.Info) bool { return b.Name == name }) {
+				f.Errorf("the level below %q lacks %s", parent, name)
+			}
+		}
 	}
 }
