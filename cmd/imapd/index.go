@@ -89,6 +89,7 @@ func (a *app) worksOnIndex(do string, cmd *cobra.Command) *cobra.Command {
 
 // index does the selected work on the search index, with a progress bar, and prints the results.
 func (a *app) index(w admin.IndexWork) error {
+	w.Sum = w.User == "" && !a.json
 	var p *progress
 	var out []admin.IndexReport
 	err := each(a, w, func(r admin.IndexReport) {
@@ -120,11 +121,7 @@ func (a *app) showIndex(w admin.IndexWork, list []admin.IndexReport) error {
 	faulty, failed := false, false
 	for _, r := range list {
 		s := r.State
-		sum.Messages += s.Messages
-		sum.Indexed += s.Indexed
-		sum.Unindexed += s.Unindexed
-		sum.Always += s.Always
-		sum.Size += s.Size
+		sum.Add(s)
 		faulty = faulty || len(s.Faults) > 0
 		failed = failed || s.Error != ""
 		if !a.json {
@@ -155,7 +152,10 @@ func (a *app) showIndex(w admin.IndexWork, list []admin.IndexReport) error {
 
 // writeIndex writes a table with the totals, and with perMailbox a row for each mailbox too.
 func writeIndex(out io.Writer, list []admin.IndexReport, perMailbox bool, sum *admin.IndexedText) error {
-	mailboxes := len(list)
+	mailboxes := 0
+	for _, r := range list {
+		mailboxes += max(r.Summed, 1)
+	}
 	if !perMailbox {
 		list = nil
 	}

@@ -42,11 +42,11 @@ func (a *app) quotaGet() *cobra.Command {
 				}
 				return a.showQuotas(nil, []mailbox.SharedQuota{q})
 			}
-			list, err := a.quotasOf(args)
+			q, err := do(a, admin.GetQuota{User: args[0]})
 			if err != nil {
 				return err
 			}
-			return a.showQuotas(list, nil)
+			return a.showQuotas([]admin.UserQuota{admin.NewUserQuota(args[0], q)}, nil)
 		},
 	})
 }
@@ -58,49 +58,27 @@ func (a *app) quotaList() *cobra.Command {
 		Long:  "Show the limits and usage of each user, then of users who share limits.\n\n" + quotaColumns,
 		Args:  noArguments,
 		RunE: func(cmd *cobra.Command, _ []string) error {
-			names, err := a.userNames()
+			list, err := do(a, admin.ListQuotas{})
 			if err != nil {
 				return err
 			}
-			list, err := a.quotasOf(names)
-			if err != nil {
-				return err
-			}
-			shared, err := do(a, admin.ListSharedQuotas{}) // a server of the first released version has none
+			shared, err := do(a, admin.ListSharedQuotas{})
 			return errors.Join(err, a.showQuotas(list, shared))
 		},
 	})
 }
 
-// A userQuota is a user's quota.
-type userQuota struct {
-	name string
-	mailbox.Quota
-}
-
-func (a *app) quotasOf(names []string) ([]userQuota, error) {
-	list := make([]userQuota, len(names))
-	for i, name := range names {
-		q, err := do(a, admin.GetQuota{User: name})
-		if err != nil {
-			return nil, err
-		}
-		list[i] = userQuota{name, q}
-	}
-	return list, nil
-}
-
 // showQuotas prints the quotas of users, unless users is nil, and then the shared quotas. Scripts
 // read the columns by their position. So new columns must come last.
-func (a *app) showQuotas(users []userQuota, shared []mailbox.SharedQuota) error {
+func (a *app) showQuotas(users []admin.UserQuota, shared []mailbox.SharedQuota) error {
 	if a.json {
 		return a.printQuotas(users, shared)
 	}
 	if users != nil {
 		const columns = "NAME\tSTORAGE\tLIMIT\tMESSAGES\tLIMIT\tLIMITS\tMAILBOXES\tLIMIT\tDELETED"
-		err := writeTable(a.stdout, users, columns, func(q userQuota) []any {
+		err := writeTable(a.stdout, users, columns, func(q admin.UserQuota) []any {
 			storage, messages := quota.FormatLimits(q.Limits)
-			return []any{q.name, quota.FormatSize(q.Usage.Storage), storage, q.Usage.Messages, messages, whoseLimits(q.Quota),
+			return []any{q.User, quota.FormatSize(q.Usage.Storage), storage, q.Usage.Messages, messages, whoseLimits(q),
 				q.Usage.Mailboxes, quota.FormatMailboxes(q.Limits.Mailboxes), quota.FormatSize(q.Kept.Storage)}
 		})
 		if err != nil || len(shared) == 0 {
@@ -117,7 +95,7 @@ func (a *app) showQuotas(users []userQuota, shared []mailbox.SharedQuota) error 
 }
 
 // whoseLimits says where the limits of a user come from.
-func whoseLimits(q mailbox.Quota) string {
+func whoseLimits(q admin.UserQuota) string {
 	switch {
 	case q.Own:
 		return "own"
@@ -340,14 +318,14 @@ func limitAmounts(l mailbox.QuotaLimits) (a quotaAmounts) {
 }
 
 // printQuotas prints quotas as JSON.
-func (a *app) printQuotas(users []userQuota, shared []mailbox.SharedQuota) error {
+func (a *app) printQuotas(users []admin.UserQuota, shared []mailbox.SharedQuota) error {
 	list := []quotaRecord{}
 	for _, q := range users {
 		list = append(list, quotaRecord{
-			Name:    q.name,
+			Name:    q.User,
 			Usage:   usageAmounts(q.Usage),
 			Limits:  limitAmounts(q.Limits),
-			From:    whoseLimits(q.Quota),
+			From:    whoseLimits(q),
 			Deleted: &quotaAmounts{Storage: &q.Kept.Storage, Messages: &q.Kept.Messages},
 		})
 	}

@@ -145,6 +145,8 @@ type IndexWork struct {
 	User    string `json:"user,omitempty" log:"user"` // empty: all users
 	Mailbox string `json:"mailbox,omitempty"`         // empty: all mailboxes
 	Rate    int    `json:"rate,omitempty"`            // messages a second; 0: no limit
+	// Sum replaces the reports of mailboxes without faults or errors by one last report with their sum.
+	Sum bool `json:"sum,omitempty"`
 }
 
 // An IndexReport is the result for one mailbox, or the progress of the work.
@@ -159,6 +161,8 @@ type IndexReport struct {
 	User    string       `json:"user,omitempty"`
 	Mailbox string       `json:"mailbox,omitempty"`
 	State   *IndexedText `json:"state,omitempty"` // at the end of the work
+	// Summed is the number of mailboxes in State, if the report is that of IndexWork.Sum.
+	Summed int `json:"summed,omitempty"`
 }
 
 // IndexedText is the state of a mailbox's index.
@@ -173,11 +177,19 @@ type IndexedText struct {
 	Error     string   `json:"error,omitempty"`
 }
 
+// Add adds the numbers of another mailbox.
+func (t *IndexedText) Add(other *IndexedText) {
+	t.Messages += other.Messages
+	t.Indexed += other.Indexed
+	t.Unindexed += other.Unindexed
+	t.Always += other.Always
+	t.Size += other.Size
+}
+
 // An indexedBox is a mailbox that an IndexWork selects.
 type indexedBox struct {
-	id         mailbox.ID
-	user, name string
-	messages   int
+	user string
+	*mailstore.MailboxSummary
 }
 
 func (w IndexWork) command() string { return "index " + w.Do }
@@ -193,31 +205,49 @@ func (w IndexWork) each(ctx context.Context, s *Service, report func(IndexReport
 	}
 	total := 0
 	for _, b := range boxes {
-		total += b.messages
+		total += b.Messages
 	}
 	report(IndexReport{Total: total})
+	sum := IndexReport{State: new(IndexedText)}
 	for _, b := range boxes {
-		m := s.maintenance(w.Rate, func(n int) { report(IndexReport{User: b.user, Mailbox: b.name, Read: n}) })
-		state := IndexedText{Messages: b.messages}
-		err := w.workOn(ctx, m, b.id, &state)
-		status, failed := m.Status(ctx, b.id)
-		err = errors.Join(err, failed)
-		if ctx.Err() != nil {
+		state, exists := w.stateAfter(ctx, s, b, report)
+		switch {
+		case ctx.Err() != nil:
 			return context.Cause(ctx)
+		case !exists: // deleted meanwhile
+		case w.Sum && state.Error == "" && len(state.Faults) == 0:
+			sum.State.Add(&state)
+			sum.Summed++
+		default:
+			report(IndexReport{User: b.user, Mailbox: b.Name, State: new(state)})
 		}
-		if mailbox.KindOf(err) == mailbox.NonExistent {
-			continue // deleted meanwhile
-		}
-		if err != nil {
-			state.Error = err.Error()
-		}
-		state.Indexed = status.Indexed
-		state.Unindexed = status.Waiting
-		state.Always = status.Any
-		state.Size = status.Size
-		report(IndexReport{User: b.user, Mailbox: b.name, State: &state})
+	}
+	if sum.Summed > 0 {
+		report(sum)
 	}
 	return nil
+}
+
+// stateAfter does the work on one mailbox, and returns the state of its index.
+func (w IndexWork) stateAfter(
+	ctx context.Context, s *Service, b indexedBox, report func(IndexReport),
+) (state IndexedText, exists bool) {
+	if w.Do == IndexStatus && b.NoIndex && s.SearchEngine == nil {
+		return IndexedText{Messages: b.Messages, Unindexed: b.Messages}, true
+	}
+	m := s.maintenance(w.Rate, func(n int) { report(IndexReport{User: b.user, Mailbox: b.Name, Read: n}) })
+	err := w.workOn(ctx, m, b.ID, &state)
+	status, failed := m.Status(ctx, b.ID)
+	err = errors.Join(err, failed)
+	if err != nil {
+		state.Error = err.Error()
+	}
+	state.Messages = b.Messages
+	state.Indexed = status.Indexed
+	state.Unindexed = status.Waiting
+	state.Always = status.Any
+	state.Size = status.Size
+	return state, mailbox.KindOf(err) != mailbox.NonExistent
 }
 
 // maintenance returns the Maintenance of the search index that is in use: the one of SearchEngine,
@@ -234,17 +264,27 @@ func (s *Service) indexedBoxes(ctx context.Context, w IndexWork) (list []indexed
 	if err != nil {
 		return nil, err
 	}
-	for _, u := range users {
-		boxes, err := s.Store.List(ctx, u.Account)
-		if mailbox.KindOf(err) == mailbox.NonExistent && w.User == "" {
-			continue // removed meanwhile
-		}
+	var all map[mailbox.AccountID][]mailstore.MailboxSummary
+	if w.User == "" {
+		all, err = s.Store.MailboxList(ctx)
 		if err != nil {
 			return nil, err
 		}
-		for _, b := range boxes {
-			if !b.ID.IsZero() && (w.Mailbox == "" || b.Name == mailbox.CanonicalName(w.Mailbox)) {
-				list = append(list, indexedBox{b.ID, u.Name, b.Name, int(b.Counts.Messages)})
+	}
+	for _, u := range users {
+		boxes, listed := all[u.Account]
+		if !listed {
+			boxes, err = s.mailboxesOf(ctx, u.Account)
+			if mailbox.KindOf(err) == mailbox.NonExistent && w.User == "" {
+				continue // removed meanwhile
+			}
+			if err != nil {
+				return nil, err
+			}
+		}
+		for i := range boxes {
+			if w.Mailbox == "" || boxes[i].Name == mailbox.CanonicalName(w.Mailbox) {
+				list = append(list, indexedBox{u.Name, &boxes[i]})
 			}
 		}
 	}
@@ -252,6 +292,16 @@ func (s *Service) indexedBoxes(ctx context.Context, w IndexWork) (list []indexed
 		return nil, &mailbox.Error{Kind: mailbox.NonExistent, Op: "search index", Text: "no such mailbox"}
 	}
 	return list, nil
+}
+
+func (s *Service) mailboxesOf(ctx context.Context, account mailbox.AccountID) (list []mailstore.MailboxSummary, err error) {
+	infos, err := s.Store.List(ctx, account)
+	for _, b := range infos {
+		if !b.ID.IsZero() {
+			list = append(list, mailstore.MailboxSummary{ID: b.ID, Name: b.Name, Messages: int(b.Counts.Messages)})
+		}
+	}
+	return list, err
 }
 
 // workOn does the work on one mailbox.

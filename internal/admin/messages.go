@@ -1,6 +1,7 @@
 package admin
 
 import (
+	"bufio"
 	"context"
 	"encoding/json"
 	"errors"
@@ -158,8 +159,12 @@ type appendPart struct {
 	Saved    time.Time     `json:"saved,omitzero"`
 }
 
+// appendBuffer is the size of reads and writes for such a request. Package multipart has only 4 KiB.
+const appendBuffer = 256 << 10
+
 func serveAppend(s *Service, _ *handler, w http.ResponseWriter, r *http.Request) {
 	box, err := mailbox.ParseID(r.PathValue("box"))
+	r.Body = io.NopCloser(bufio.NewReaderSize(r.Body, appendBuffer))
 	parts, err2 := r.MultipartReader()
 	if err := errors.Join(err, err2); err != nil {
 		writeError(w, badRequest(err))
@@ -198,10 +203,14 @@ func partMessages(parts *multipart.Reader) iter.Seq2[transfer.Message, error] {
 
 func (c *server) append(ctx context.Context, box mailbox.ID, messages iter.Seq2[transfer.Message, error]) ([]imap.UID, error) {
 	r, w := io.Pipe()
-	form := multipart.NewWriter(w)
+	buffered := bufio.NewWriterSize(w, appendBuffer)
+	form := multipart.NewWriter(buffered)
 	done := make(chan error, 1)
 	go func() {
 		err := writeParts(form, messages)
+		if err == nil {
+			err = buffered.Flush()
+		}
 		// If err is not nil, this cuts off the request, so the server notices that the form is
 		// incomplete.
 		w.CloseWithError(err)
@@ -228,6 +237,7 @@ func (c *server) append(ctx context.Context, box mailbox.ID, messages iter.Seq2[
 
 // writeParts writes each message as one part of the form, and then ends the form.
 func writeParts(form *multipart.Writer, messages iter.Seq2[transfer.Message, error]) error {
+	buffer := make([]byte, 64<<10)
 	for msg, err := range messages {
 		if err != nil {
 			return err
@@ -240,7 +250,7 @@ func writeParts(form *multipart.Writer, messages iter.Seq2[transfer.Message, err
 		if err != nil {
 			return err
 		}
-		if _, err := io.Copy(part, msg.Body); err != nil {
+		if _, err := io.CopyBuffer(part, msg.Body, buffer); err != nil {
 			return err
 		}
 	}

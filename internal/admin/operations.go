@@ -42,6 +42,7 @@ var operations = []handler{
 	answers[RemoveGrant]("DELETE /v1/grants/{user}", "oauth remove"),
 
 	answers[GetQuota]("GET /v1/users/{user}/quota", ""),
+	answers[ListQuotas]("GET /v1/user-quotas", ""),
 	answers[SetQuota]("PUT /v1/users/{user}/quota", "quota set"),
 	lists[Recount]("POST /v1/recount", "quota recount"),
 	answers[ListSharedQuotas]("GET /v1/quotas", ""),

@@ -20,11 +20,59 @@ func (o GetQuota) do(ctx context.Context, s *Service) (mailbox.Quota, error) {
 	if err != nil {
 		return mailbox.Quota{}, err
 	}
-	q, err := s.Store.Quota(ctx, u.Account)
+	return s.quotaOf(ctx, u.Account)
+}
+
+func (s *Service) quotaOf(ctx context.Context, account mailbox.AccountID) (mailbox.Quota, error) {
+	q, err := s.Store.Quota(ctx, account)
 	if err == nil {
-		q.Kept, err = mailstore.KeptUsage(ctx, s.Store, u.Account)
+		q.Kept, err = mailstore.KeptUsage(ctx, s.Store, account)
 	}
 	return q, err
+}
+
+// ListQuotas returns the limits and usage of all users, sorted by name.
+type ListQuotas struct{}
+
+// A UserQuota is a user's limits and usage.
+type UserQuota struct {
+	User   string              `json:"user"`
+	Limits mailbox.QuotaLimits `json:"limits"`
+	Usage  mailbox.QuotaUsage  `json:"usage,omitzero"`
+	Kept   mailbox.QuotaUsage  `json:"kept,omitzero"`
+	Own    bool                `json:"own,omitempty"`
+	Domain bool                `json:"domain,omitempty"`
+}
+
+// NewUserQuota returns q under the name of its user.
+func NewUserQuota(user string, q mailbox.Quota) UserQuota {
+	return UserQuota{User: user, Limits: q.Limits, Usage: q.Usage, Kept: q.Kept, Own: q.Own, Domain: q.Domain}
+}
+
+func (ListQuotas) do(ctx context.Context, s *Service) ([]UserQuota, error) {
+	users, err := s.Store.UserList(ctx)
+	if err != nil {
+		return nil, err
+	}
+	quotas, err := s.Store.QuotaList(ctx)
+	if err != nil {
+		return nil, err
+	}
+	list := make([]UserQuota, 0, len(users))
+	for _, u := range users {
+		q, listed := quotas[u.Account]
+		if !listed {
+			q, err = s.quotaOf(ctx, u.Account)
+			if mailbox.KindOf(err) == mailbox.NonExistent {
+				continue // removed meanwhile
+			}
+			if err != nil {
+				return nil, err
+			}
+		}
+		list = append(list, NewUserQuota(u.Name, q))
+	}
+	return list, nil
 }
 
 // SetQuota sets a user's own limits.

@@ -120,6 +120,12 @@ func (Empty) RecountQuota(context.Context, mailbox.AccountID, bool) (was, is mai
 func (Empty) AllQuotas(context.Context, mailbox.AccountID) (mailbox.Quota, []mailbox.SharedQuota, error) {
 	return mailbox.Quota{}, nil, errNoMail
 }
+func (Empty) QuotaList(context.Context) (map[mailbox.AccountID]mailbox.Quota, error) {
+	return nil, nil
+}
+func (Empty) MailboxList(context.Context) (map[mailbox.AccountID][]MailboxSummary, error) {
+	return nil, nil
+}
 func (Empty) SharedQuotaList(context.Context) ([]mailbox.SharedQuota, error) { return nil, nil }
 func (Empty) SharedQuotasOf(context.Context, mailbox.AccountID) ([]mailbox.SharedQuota, error) {
 	return nil, errNoMail

@@ -58,6 +58,7 @@ type Store interface {
 	Watched
 
 	// Operation
+	Inventory
 	Checker
 	Backuper
 	AccountMover

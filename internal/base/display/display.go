@@ -30,6 +30,9 @@ func Count[N int | int64 | uint64](n N, noun string) string {
 // The text may come from a server or a user, and a terminal would obey them.
 func Printable(s string) string {
 	return strings.Map(func(r rune) rune {
+		if ' ' <= r && r <= '~' { // most text needs no tables
+			return r
+		}
 		if unicode.In(r, unicode.Cc, unicode.Bidi_Control, unicode.Zl, unicode.Zp) {
 			return '?'
 		}

@@ -27,15 +27,21 @@ type account struct {
 	found  bool
 }
 
-// accountQuery reads accounts. A WHERE clause must follow.
-const accountQuery = `SELECT account, id, storage, messages, storage_limit, messages_limit, mailboxes_limit,
-	each_storage, each_messages, each_mailboxes, part_storage, part_messages, quotas FROM accounts `
+const accountColumns = `account, id, storage, messages, storage_limit, messages_limit, mailboxes_limit,
+	each_storage, each_messages, each_mailboxes, part_storage, part_messages, quotas`
 
-func (a *account) scan(r records.Row) error {
+// accountQuery reads accounts. A WHERE clause must follow.
+const accountQuery = `SELECT ` + accountColumns + ` FROM accounts `
+
+func (a *account) scan(r records.Row) error { return a.scanWith(r) }
+
+// scanWith reads accountColumns, and further columns into more.
+func (a *account) scanWith(r records.Row, more ...any) error {
 	var storage, messages, partStorage, partMessages *int64
 	var each [3]*int64
-	if err := r.Scan(&a.num, records.ID(a.id[:]), &a.used.Storage, &a.used.Messages, &storage, &messages, &a.boxes,
-		&each[0], &each[1], &each[2], &partStorage, &partMessages, &a.quotas); err != nil {
+	columns := []any{&a.num, records.ID(a.id[:]), &a.used.Storage, &a.used.Messages, &storage, &messages, &a.boxes,
+		&each[0], &each[1], &each[2], &partStorage, &partMessages, &a.quotas}
+	if err := r.Scan(append(columns, more...)...); err != nil {
 		return err
 	}
 	a.each = limitsOf(each)
@@ -269,13 +275,33 @@ func (s *Store) quotaAnd(ctx context.Context, id mailbox.AccountID, further []st
 	if !a.found {
 		return mailbox.Quota{}, refuse(mailbox.NonExistent, op, "no such account")
 	}
+	return s.quotaOf(&a), nil
+}
+
+func (s *Store) quotaOf(a *account) mailbox.Quota {
 	return mailbox.Quota{
-		Account: id,
-		Limits:  s.limits(&a),
+		Account: a.id,
+		Limits:  s.limits(a),
 		Own:     a.own != nil,
 		Domain:  a.own == nil && a.each != nil,
 		Usage:   a.used,
-	}, nil
+	}
+}
+
+// QuotaList implements mailstore.Inventory.
+func (s *Store) QuotaList(ctx context.Context) (map[mailbox.AccountID]mailbox.Quota, error) {
+	const query = `SELECT ` + accountColumns + `, ` + records.QuotaCounts + ` FROM accounts a`
+	all := make(map[mailbox.AccountID]mailbox.Quota)
+	scan := func(r records.Row) error {
+		var a account
+		var kept mailbox.QuotaUsage
+		err := a.scanWith(r, &a.used.Mailboxes, &kept.Storage, &kept.Messages)
+		q := s.quotaOf(&a)
+		q.Kept = kept
+		all[a.id] = q
+		return err
+	}
+	return all, s.read(ctx, "list quotas", []stmt{{SQL: query, Scan: scan}})
 }
 
 // SetQuota implements records.Tx.

@@ -9,13 +9,24 @@ import (
 	"github.com/starling-mail/starling/mailbox"
 )
 
+// The columns and tables with the limits and usage of accounts.
+const (
+	quotaColumns = `a.storage, a.messages, a.storage_limit, a.messages_limit, a.mailboxes_limit,
+		q.each_storage, q.each_messages, q.each_mailboxes`
+	quotaTables = ` FROM accounts a LEFT JOIN quota_members m ON m.account = a.account AND m.domain
+		LEFT JOIN shared_quotas q ON q.name = m.name`
+)
+
 // accountQuota reads an account's limits and usage.
-func (s *Store) accountQuota(c *sqlite3.Conn, op string, account mailbox.AccountID) (mailbox.Quota, error) {
-	const query = `SELECT a.storage, a.messages, a.storage_limit, a.messages_limit, a.mailboxes_limit,
-			q.each_storage, q.each_messages, q.each_mailboxes
-		FROM accounts a LEFT JOIN quota_members m ON m.account = a.account AND m.domain
-		LEFT JOIN shared_quotas q ON q.name = m.name WHERE a.id = ?`
-	const ( // the columns of query
+func (s *Store) accountQuota(c *sqlite3.Conn, op string, account mailbox.AccountID) (q mailbox.Quota, err error) {
+	const query = `SELECT ` + quotaColumns + quotaTables + ` WHERE a.id = ?`
+	err = needRow(c, op, "no such account", query, func(r *sqlite3.Stmt) { q = s.scanQuota(r, account) }, account[:])
+	return q, err
+}
+
+// scanQuota reads a row that begins with quotaColumns.
+func (s *Store) scanQuota(r *sqlite3.Stmt, account mailbox.AccountID) mailbox.Quota {
+	const (
 		usedStorage = iota
 		usedMessages
 		ownStorage
@@ -27,27 +38,49 @@ func (s *Store) accountQuota(c *sqlite3.Conn, op string, account mailbox.Account
 	)
 	// The account's own limits override its domain's, which override the defaults.
 	q := mailbox.Quota{Account: account, Limits: s.o.DefaultQuota()}
-	err := needRow(c, op, "no such account", query, func(r *sqlite3.Stmt) {
-		q.Usage = mailbox.QuotaUsage{Storage: r.Int(usedStorage), Messages: r.Int(usedMessages)}
-		if !r.Null(domainStorage) {
-			q.Domain = true
-			q.Limits = mailbox.QuotaLimits{
-				Storage:   r.Int(domainStorage),
-				Messages:  r.Int(domainMessages),
-				Mailboxes: r.Int(domainMailboxes),
-			}
+	q.Usage = mailbox.QuotaUsage{Storage: r.Int(usedStorage), Messages: r.Int(usedMessages)}
+	if !r.Null(domainStorage) {
+		q.Domain = true
+		q.Limits = mailbox.QuotaLimits{
+			Storage:   r.Int(domainStorage),
+			Messages:  r.Int(domainMessages),
+			Mailboxes: r.Int(domainMailboxes),
 		}
-		if !r.Null(ownStorage) {
-			q.Domain = false
-			q.Own = true
-			q.Limits.Storage = r.Int(ownStorage)
-			q.Limits.Messages = r.Int(ownMessages)
-			if !r.Null(ownMailboxes) {
-				q.Limits.Mailboxes = r.Int(ownMailboxes)
-			}
+	}
+	if !r.Null(ownStorage) {
+		q.Domain = false
+		q.Own = true
+		q.Limits.Storage = r.Int(ownStorage)
+		q.Limits.Messages = r.Int(ownMessages)
+		if !r.Null(ownMailboxes) {
+			q.Limits.Mailboxes = r.Int(ownMailboxes)
 		}
-	}, account[:])
-	return q, err
+	}
+	return q
+}
+
+// QuotaList implements mailstore.Inventory.
+func (s *Store) QuotaList(ctx context.Context) (map[mailbox.AccountID]mailbox.Quota, error) {
+	const query = `SELECT ` + quotaColumns + `, a.id, ` + records.QuotaCounts + quotaTables
+	const (
+		id = 8 + iota // after quotaColumns
+		mailboxes
+		keptStorage
+		keptMessages
+	)
+	all := make(map[mailbox.AccountID]mailbox.Quota)
+	err := s.read(ctx, "list quotas", func(c *sqlite3.Conn) error {
+		return rows(c, query, func(r *sqlite3.Stmt) error {
+			var account mailbox.AccountID
+			copy(account[:], r.Bytes(id))
+			q := s.scanQuota(r, account)
+			q.Usage.Mailboxes = r.Int(mailboxes)
+			q.Kept = mailbox.QuotaUsage{Storage: r.Int(keptStorage), Messages: r.Int(keptMessages)}
+			all[account] = q
+			return nil
+		})
+	})
+	return all, err
 }
 
 // countMailboxes adds the number of mailboxes to the usage in q. Only requests that change or

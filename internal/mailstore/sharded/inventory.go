@@ -1,0 +1,49 @@
+package sharded
+
+import (
+	"context"
+
+	"github.com/starling-mail/starling/internal/mailstore"
+	"github.com/starling-mail/starling/internal/mailstore/postgres"
+	"github.com/starling-mail/starling/mailbox"
+)
+
+// QuotaList implements mailstore.Inventory.
+func (s *Store) QuotaList(ctx context.Context) (map[mailbox.AccountID]mailbox.Quota, error) {
+	return fromAllShards(s, "list quotas", func(p *postgres.Store) (map[mailbox.AccountID]mailbox.Quota, error) {
+		return p.QuotaList(ctx)
+	})
+}
+
+// MailboxList implements mailstore.Inventory.
+func (s *Store) MailboxList(ctx context.Context) (map[mailbox.AccountID][]mailstore.MailboxSummary, error) {
+	const op = "list all mailboxes"
+	return fromAllShards(s, op, func(p *postgres.Store) (map[mailbox.AccountID][]mailstore.MailboxSummary, error) {
+		return p.MailboxList(ctx)
+	})
+}
+
+// fromAllShards joins the results of all shards. It leaves out accounts that are on two shards, because
+// only the directory knows which copy is in use.
+func fromAllShards[T any](
+	s *Store, op string, list func(*postgres.Store) (map[mailbox.AccountID]T, error),
+) (map[mailbox.AccountID]T, error) {
+	all := make(map[mailbox.AccountID]T)
+	var moving []mailbox.AccountID
+	for _, sh := range s.shards {
+		some, err := ask(sh, op, list)
+		if err != nil {
+			return nil, err
+		}
+		for account, value := range some {
+			if _, twice := all[account]; twice {
+				moving = append(moving, account)
+			}
+			all[account] = value
+		}
+	}
+	for _, account := range moving {
+		delete(all, account)
+	}
+	return all, nil
+}
