@@ -18,10 +18,13 @@ import (
 	"github.com/starling-mail/starling/mailbox"
 )
 
-// A meteredStore counts the lists of whole accounts, and the octets that are read from bodies.
+// A meteredStore counts the lists of whole accounts, the pages with headers, the bodies that were opened
+// and closed, and the octets that are read from them.
 type meteredStore struct {
 	*sqlite.Store
-	lists, octets atomic.Int64
+	lists, headerPages, opened, closed, octets atomic.Int64
+
+	withoutHeaders atomic.Bool // pages lack headers, as for blobs in older stores
 }
 
 func (h *host) metered() *meteredStore {
@@ -37,17 +40,106 @@ func (s *meteredStore) List(ctx context.Context, account mailbox.AccountID) ([]m
 
 func (s *meteredStore) Body(ctx context.Context, box mailbox.ID, uid imap.UID) (mailstore.Body, error) {
 	body, err := s.Store.Body(ctx, box, uid)
-	return meteredBody{body, &s.octets}, err
+	s.opened.Add(1)
+	return meteredBody{body, s}, err
+}
+
+func (s *meteredStore) Page(
+	ctx context.Context, box mailbox.ID, uids imap.UIDSet, fields mailstore.Fields, limit int, p *mailstore.Page,
+) error {
+	if fields&mailstore.FieldHeader != 0 {
+		s.headerPages.Add(1)
+	}
+	if s.withoutHeaders.Load() {
+		fields &^= mailstore.FieldHeader
+	}
+	return s.Store.Page(ctx, box, uids, fields, limit, p)
 }
 
 type meteredBody struct {
 	mailstore.Body
-	octets *atomic.Int64
+	store *meteredStore
 }
 
 func (b meteredBody) ReadAt(p []byte, offset int64) (int, error) {
-	b.octets.Add(int64(len(p)))
+	b.store.octets.Add(int64(len(p)))
 	return b.Body.ReadAt(p, offset)
+}
+
+func (b meteredBody) Close() error {
+	b.store.closed.Add(1)
+	return b.Body.Close()
+}
+
+// TestListOfHeaders compares each answer with that for a FETCH which needs whole messages. The first list
+// opens no message if the store has the headers, and the second reads nothing, but has the latest flags.
+func TestListOfHeaders(t *testing.T) {
+	t.Parallel()
+	for _, withoutHeaders := range []bool{false, true} {
+		h := newHost(t, imapserver.DefaultSettings())
+		store := h.metered()
+		store.withoutHeaders.Store(withoutHeaders)
+		c := h.login(h.listen(imapserver.ListenerOptions{}))
+		for n, lines := range []int{0, 1, 1000, 100_000} {
+			h.deliverText(fmt.Sprintf("Subject: %d\r\nTo: a,\r\n b\r\n\r\n", n) + strings.Repeat("A line.\r\n", lines))
+		}
+		c.ok("SELECT INBOX")
+		for i, items := range []string{
+			"BODY.PEEK[HEADER]",
+			"ENVELOPE BODY.PEEK[HEADER]<3.9>",
+			"INTERNALDATE RFC822.SIZE BODYSTRUCTURE PREVIEW BODY.PEEK[HEADER.FIELDS (to cc)]",
+			"EMAILID RFC822.HEADER BODY.PEEK[HEADER.FIELDS.NOT (To)]",
+		} {
+			for _, again := range []bool{false, true} {
+				c.ok(fmt.Sprintf("STORE 2 FLAGS (k%d%t)", i, again))
+				want := strings.Join(c.ok("FETCH 1:* (FLAGS "+items+" BODY.PEEK[9])"), "")
+				want = strings.ReplaceAll(want, " BODY[9] NIL", "")
+				store.headerPages.Store(0)
+				store.opened.Store(0)
+				if got := strings.Join(c.ok("FETCH 1:* (FLAGS "+items+")"), ""); got != want {
+					t.Errorf("%s: got %q, want %q", items, got, want)
+				}
+				pages, opened := store.headerPages.Load(), store.opened.Load()
+				if again && pages+opened > 0 || !withoutHeaders && opened > 0 {
+					t.Errorf("%s, again %t: %d pages were read, and %d messages opened", items, again, pages, opened)
+				}
+			}
+		}
+		c.ok(`STORE 2 +FLAGS (\Deleted)`)
+		c.ok("EXPUNGE")
+		if got := strings.Join(c.ok("UID FETCH 1:* (FLAGS BODY.PEEK[HEADER])"), ""); strings.Contains(got, "Subject: 1") {
+			t.Errorf("an expunged message is listed: %q", got)
+		}
+	}
+}
+
+// TestPartialDownload: the message is opened once, and closed after its last octets or with the server.
+func TestPartialDownload(t *testing.T) {
+	t.Parallel()
+	const length = 64 << 10
+	h := newHost(t, imapserver.DefaultSettings())
+	store := h.metered()
+	c := h.login(h.listen(imapserver.ListenerOptions{}))
+	var text strings.Builder
+	for n := range 50_000 {
+		fmt.Fprintf(&text, "%d,", n)
+	}
+	h.deliverText("Subject: s\r\n\r\n" + text.String())
+	c.ok("EXAMINE INBOX")
+	for at := 0; at < text.Len(); at += length {
+		got := strings.Join(c.ok(fmt.Sprintf("FETCH 1 BODY.PEEK[TEXT]<%d.%d>", at, length)), "")
+		if !strings.Contains(got, text.String()[at:min(at+length, text.Len())]) {
+			t.Fatalf("the octets at %d are wrong", at)
+		}
+	}
+	if opened, closed := store.opened.Load(), store.closed.Load(); opened != 1 || closed != 1 {
+		t.Errorf("a whole download: opened %d times, closed %d times", opened, closed)
+	}
+	c.ok(fmt.Sprintf("FETCH 1 BODY.PEEK[TEXT]<0.%d>", length))
+	h.restart(store)
+	if opened, closed := store.opened.Load(), store.closed.Load(); opened != 2 || closed != 2 {
+		t.Errorf("an abandoned download: opened %d times, closed %d times", opened, closed)
+	}
 }
 
 // TestBinaryInPieces: the pieces are right for each message, and the body is not read again for each.
@@ -81,18 +173,20 @@ func TestBinaryInPieces(t *testing.T) {
 	}
 }
 
-// TestListOfOneName compares the answers with those for the same name twice, which come from the list of
-// all mailboxes.
-func TestListOfOneName(t *testing.T) {
+// TestListOfSomeNames compares the answers with those for the same pattern twice, which come from the list
+// of all mailboxes.
+func TestListOfSomeNames(t *testing.T) {
 	t.Parallel()
 	h := newHost(t, imapserver.DefaultSettings())
 	store := h.metered()
 	c := h.login(h.listen(imapserver.ListenerOptions{}))
-	for _, command := range []string{"CREATE a", "CREATE a/x", "CREATE a/y", "CREATE a0", "CREATE b/c/d", "CREATE INBOX/e",
+	for _, command := range []string{"CREATE a", "CREATE a/x", "CREATE a/y", "CREATE a0", "CREATE a.", "CREATE b/c/e", "CREATE b/c0", "CREATE b/c.", "CREATE b/c/d", "CREATE INBOX/e",
 		"SUBSCRIBE a/y", "SUBSCRIBE gone/below", "SUBSCRIBE a0"} {
 		c.ok(command)
 	}
-	for _, name := range strings.Fields("a a/ a/x a/y a0 b b/c inbox inbox/e gone gone/below none") {
+	const names = "a a/ a/x a/y a0 b b/c inbox inbox/e gone gone/below none"
+	const patterns = "% a% i% /% a/% a/* a/x% a0/% b/% b/* b/%/d b/c/% inbox/% gone/% none/*"
+	for _, name := range strings.Fields(names + " " + patterns) {
 		for _, form := range []string{
 			`LIST "" (%s)`,
 			`LIST (SUBSCRIBED RECURSIVEMATCH) "" (%s)`,

@@ -40,7 +40,7 @@ func (s *suspectSet) has(key bodyKey) bool {
 }
 
 // prefetch reads the prepared sections before the response begins, so that damage can still be
-// answered with NO. If it succeeds, the caller must call release after the response.
+// answered with NO.
 func (w *sectionWriter) prefetch() error {
 	suspect := w.srv.suspects.has(w.key)
 	size := int64(0)
@@ -67,18 +67,11 @@ func (w *sectionWriter) prefetch() error {
 			_, err = io.Copy(io.Discard, io.NewSectionReader(section, 0, section.Size()))
 		}
 		if err != nil {
-			w.release()
 			return unreadable(err)
 		}
 		p.data = io.MultiReader(bytes.NewReader(head), section)
 	}
 	return nil
-}
-
-// release frees the memory of prefetch.
-func (w *sectionWriter) release() {
-	w.srv.prefetchPool.Put(w.prefetched)
-	w.prefetched = nil
 }
 
 // A cutShortError means that a message could not be read after its literal had begun.

@@ -3,6 +3,7 @@ package imapserver
 import (
 	"bytes"
 	"context"
+	"slices"
 	"sync"
 	"sync/atomic"
 	"time"
@@ -10,6 +11,7 @@ import (
 	"github.com/emersion/go-imap/v2"
 
 	"github.com/starling-mail/starling/internal/base/lru"
+	"github.com/starling-mail/starling/internal/format/imapwire"
 	"github.com/starling-mail/starling/internal/format/uidset"
 	"github.com/starling-mail/starling/internal/mailstore"
 	"github.com/starling-mail/starling/mailbox"
@@ -18,6 +20,12 @@ import (
 // bodiesAtOnce is how many messages are read from the store in one step if their bodies are needed.
 // These bodies stay in memory until the client has received them.
 const bodiesAtOnce = 16
+
+// headersAtOnce is the same for messages of which only the headers are needed.
+const headersAtOnce = 128
+
+// usualHeaderEntry is about the memory of a header in the bodyCache, in bytes.
+const usualHeaderEntry = 4 << 10
 
 // cachedFields are the fields that the bodyCache keeps of each message, besides the body: all
 // fields that never change.
@@ -31,48 +39,81 @@ func (f *fetcher) eachMessage(uids imap.UIDSet, do func(*mailstore.Row) error) e
 		return f.eachRow(uids, f.fields, do)
 	}
 	limit := f.srv.settings.Load().BodyCache
+	if asksOnlyForHeader(f.items) {
+		return f.eachHeader(uids, limit, do)
+	}
 	if limit > 0 && uidset.Count(uids) <= bodiesAtOnce {
-		return f.eachRecent(uids, limit, do)
+		return f.eachRecent(f.bodyKey(), uids, cachedFields|mailstore.FieldBody, limit, do)
 	}
 	// A client that reads a whole mailbox would only displace the new mail in the cache.
 	for some := range uidset.Chunks(uids, bodiesAtOnce) {
-		if err := f.eachBody(some, f.fields, do); err != nil {
+		if err := f.eachBody(some, f.fields|mailstore.FieldBody, do); err != nil {
 			return err
 		}
 	}
 	return nil
 }
 
-// eachBody is eachRow for rows with bodies.
+// asksOnlyForHeader reports whether all sections of a FETCH are in the header of the message itself.
+func asksOnlyForHeader(items *imapwire.FetchItems) bool {
+	return !slices.ContainsFunc(items.Sections, func(s imapwire.FetchSection) bool {
+		return s.Specifier != imap.PartSpecifierHeader || len(s.Part) > 0
+	})
+}
+
+// eachHeader is eachMessage for a FETCH that asks only for headers. limit is the size of the cache.
+func (f *fetcher) eachHeader(uids imap.UIDSet, limit int64, do func(*mailstore.Row) error) error {
+	key := f.bodyKey()
+	key.headerWith = f.fields | mailstore.FieldReceived | mailstore.FieldSize | mailstore.FieldHeader
+	fitsCache := int64(f.count)*usualHeaderEntry <= limit/2 // a longer list would displace its own beginning
+	for some := range uidset.Chunks(uids, headersAtOnce) {
+		var err error
+		if fitsCache {
+			err = f.eachRecent(key, some, key.headerWith, limit, do)
+		} else {
+			err = f.eachBody(some, key.headerWith, do)
+		}
+		if err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+// eachBody is eachRow for rows with bodies or headers.
 func (f *fetcher) eachBody(uids imap.UIDSet, fields mailstore.Fields, do func(*mailstore.Row) error) error {
-	return f.eachRow(uids, fields|mailstore.FieldBody, func(r *mailstore.Row) error {
-		defer func() { r.Body = nil }() // the connection keeps the row for later commands
+	return f.eachRow(uids, fields, func(r *mailstore.Row) error {
+		defer func() { r.Body, r.Header = nil, nil }() // the connection keeps the row for later commands
 		return do(r)
 	})
 }
 
-// eachRecent is eachMessage for a few messages, which may be in the cache.
-func (f *fetcher) eachRecent(uids imap.UIDSet, limit int64, do func(*mailstore.Row) error) error {
-	cache, key := &f.srv.bodies, f.bodyKey()
-	var found [bodiesAtOnce]*mailstore.Row
+// eachRecent is eachBody for messages that may be in the cache, under this key and with these fields.
+func (f *fetcher) eachRecent(
+	key bodyKey, uids imap.UIDSet, fields mailstore.Fields, limit int64, do func(*mailstore.Row) error,
+) error {
+	cache := &f.srv.bodies
+	var found [headersAtOnce]*mailstore.Row
 	rows, ok := cache.find(key, uids, found[:0])
 	if !ok {
-		return f.eachBody(uids, f.fields|cachedFields, func(r *mailstore.Row) error {
-			if len(r.Body) > 0 {
+		return f.eachBody(uids, f.fields|fields, func(r *mailstore.Row) error {
+			err := do(r) // it may add the header
+			if len(r.Body)+len(r.Header) > 0 {
 				cache.put(key, r, limit)
 			}
-			return do(r)
+			return err
 		})
 	}
 	if err := f.readFlags(uids); err != nil {
 		return err
 	}
+	var r mailstore.Row
 	for i := range f.rows {
 		now := &f.rows[i]
 		for rows[0].UID < now.UID {
 			rows = rows[1:] // expunged
 		}
-		r := *rows[0]
+		r = *rows[0]
 		r.ModSeq, r.Flags = now.ModSeq, now.Flags
 		if err := do(&r); err != nil {
 			return err
@@ -94,8 +135,8 @@ func openBody(ctx context.Context, store mailstore.Store, box mailbox.ID, r *mai
 	return store.Body(ctx, box, r.UID)
 }
 
-// A bodyCache keeps messages that clients have just read, because the other devices of a user read
-// the same new mail soon after.
+// A bodyCache keeps messages and headers that clients have just read, because the other devices of a
+// user read the same new mail soon after, and webmail lists the same headers for each page.
 //
 // An entry cannot become outdated: a message never changes, and its key is never reused. But the
 // cache knows neither the flags of a message, nor whether the message was expunged. The caller gets
@@ -126,6 +167,8 @@ type bodyKey struct {
 	uidValidity uint32
 	uid         imap.UID
 	content     uint64 // see mailboxAccess.contentKey
+	// headerWith are the fields of an entry that has only the header. 0: it has the whole message.
+	headerWith mailstore.Fields
 }
 
 // A cachedBody is a message without its flags.
@@ -136,7 +179,7 @@ type cachedBody struct {
 
 // memoryOf returns the approximate memory that an entry needs, in bytes.
 func memoryOf(r *mailstore.Row) int64 {
-	return int64(400 + len(r.Body) + len(r.Envelope) + len(r.Structure))
+	return int64(400 + len(r.Body) + len(r.Header) + len(r.Envelope) + len(r.Structure))
 }
 
 // find appends the messages with these UIDs in the mailbox of key to dst, in ascending order, and
@@ -171,7 +214,8 @@ func (b *bodyCache) get(key bodyKey, uid imap.UID) *mailstore.Row {
 }
 
 // put adds a copy of the row r, which replaces an earlier entry of the same message. It ignores
-// large messages, and keeps the cache within limit bytes. The copy shares the memory of r.Body.
+// large messages, and keeps the cache within limit bytes. The copy shares the memory of r.Body
+// and r.Header.
 func (b *bodyCache) put(key bodyKey, r *mailstore.Row, limit int64) {
 	if memoryOf(r) > limit/16 {
 		return

@@ -14,8 +14,8 @@ import (
 	"github.com/starling-mail/starling/internal/mailstore"
 )
 
-// A sectionWriter writes the requested sections of one message. The method find prepares each, and
-// finds all errors that can be found before the first byte of the response.
+// A sectionWriter writes the requested sections of one message. The method prepare finds
+// all errors that can be found before the first byte of the response.
 type sectionWriter struct {
 	*conn
 	body   mailstore.Body
@@ -24,6 +24,7 @@ type sectionWriter struct {
 
 	key        bodyKey       // of the message
 	prefetched *bytes.Buffer // see prefetch
+	written    bool          // write has succeeded
 }
 
 // maxHeld limits how many bytes of header fields are in memory for one message.
@@ -38,6 +39,84 @@ type piece struct {
 	binary  bool               // data may contain NUL and is sent as literal8
 	noNUL   bool               // NUL in data cannot be sent and is replaced
 	decoded *message.PartIndex // of the whole part without its transfer encoding; nil: data is as stored
+}
+
+// prepare finds all sections of a message. m is its structure, unless r has a Header. If the header
+// suffices, prepare adds it to r.
+func (w *sectionWriter) prepare(items *imapwire.FetchItems, r *mailstore.Row, m *message.Message) (err error) {
+	if len(r.Header) == 0 {
+		if err := w.open(r); err != nil {
+			return err
+		}
+		if size := m.Root.BodyStart; asksOnlyForHeader(items) && size <= maxHeader {
+			header := make([]byte, size)
+			if _, err := io.ReadFull(io.NewSectionReader(w.body, 0, size), header); err != nil {
+				return unreadable(err)
+			}
+			r.Header = header
+		}
+	}
+	w.pieces = make([]piece, len(items.Sections))
+	for i := range items.Sections {
+		if len(r.Header) > 0 {
+			w.pieces[i], err = w.inHeader(&items.Sections[i], r.Header)
+		} else {
+			w.pieces[i], err = w.find(&items.Sections[i], m)
+		}
+		if err != nil {
+			return err
+		}
+	}
+	if len(r.Header)+len(r.Body) > 0 { // all bytes are in memory
+		return nil
+	}
+	return w.prefetch()
+}
+
+// open opens the message, unless it is still open after the previous part of a download.
+func (w *sectionWriter) open(r *mailstore.Row) (err error) {
+	if len(r.Body) == 0 {
+		w.body = w.srv.downloads.take(w.key)
+	}
+	if w.body == nil {
+		w.body, err = openBody(w.ctx(), w.srv.opts.Store, w.session.box, r)
+	}
+	if err != nil {
+		w.body = nil
+	}
+	return err
+}
+
+// close releases all that prepare has acquired.
+func (w *sectionWriter) close() {
+	wasPrefetched := w.prefetched != nil
+	if wasPrefetched {
+		w.srv.prefetchPool.Put(w.prefetched)
+	}
+	switch {
+	case w.body == nil:
+	case wasPrefetched && w.written && w.expectsMore():
+		w.srv.downloads.keep(w.key, w.body)
+	default:
+		w.body.Close()
+	}
+}
+
+// inHeader prepares the answer for a section of which header has all bytes.
+func (w *sectionWriter) inHeader(s *imapwire.FetchSection, header []byte) (piece, error) {
+	if s.HeaderFields != nil {
+		header = message.FilterHeader(header, s.HeaderFields, false)
+	} else if s.HeaderFieldsNot != nil {
+		header = message.FilterHeader(header, s.HeaderFieldsNot, true)
+	}
+	if s.HeaderFields != nil || s.HeaderFieldsNot != nil {
+		w.held += len(header)
+	}
+	if w.held > maxHeld {
+		return piece{}, no(imap.ResponseCodeLimit, "the requested header fields are too large")
+	}
+	from, n := clip(s.Partial, int64(len(header)))
+	return piece{section: s, data: bytes.NewReader(header[from : from+n]), size: n, noNUL: true}, nil
 }
 
 // find prepares the answer for one section (RFC 9051 §6.4.5).
@@ -68,18 +147,7 @@ func (w *sectionWriter) find(s *imapwire.FetchSection, m *message.Message) (piec
 		if err != nil {
 			return p, unreadable(err)
 		}
-		if s.HeaderFields != nil {
-			header = message.FilterHeader(header, s.HeaderFields, false)
-		} else {
-			header = message.FilterHeader(header, s.HeaderFieldsNot, true)
-		}
-		w.held += len(header)
-		if w.held > maxHeld {
-			return p, no(imap.ResponseCodeLimit, "the requested header fields are too large")
-		}
-		from, n := clip(s.Partial, int64(len(header)))
-		p.data, p.size = bytes.NewReader(header[from:from+n]), n
-		return p, nil
+		return w.inHeader(s, header)
 	}
 	from, n := clip(s.Partial, r.Len())
 	p.data, p.size = io.NewSectionReader(w.body, r.Start+from, n), n
@@ -177,6 +245,7 @@ func (w *sectionWriter) write() error {
 			}
 		}
 	}
+	w.written = true
 	return nil
 }
 

@@ -46,6 +46,7 @@ type Server struct {
 	bodies       bodyCache
 	partIndexes  lru.Expiring[partKey, *message.PartIndex]
 	suspects     suspectSet
+	downloads    downloadSet
 	guests       guests // connections that have selected mailboxes of other users
 	followers    guests // connections that follow mailboxes by NOTIFY: new rights may concern them
 	deflate      *clientconn.Deflate
@@ -148,6 +149,7 @@ func (s *Server) Shutdown(ctx context.Context) error {
 	s.beginClose()
 	err := s.frontend.Shutdown(ctx)
 	s.serving.Wait()
+	s.downloads.closeAll()
 	s.lot.Close()
 	return err
 }

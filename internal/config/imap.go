@@ -91,10 +91,10 @@ type IMAP struct {
 	// client that asks for more, or whose account grows beyond the limit, gets NOTIFICATIONOVERFLOW
 	// and no further notifications.
 	NotifyLimit int `toml:"notify_limit" default:"5000" min:"1" max:"1000000" reload:"yes"`
-	// How much memory is used to cache messages that were just read, so that a user's other devices
-	// get them faster. A backend's messages are only served to clients that use the same password,
-	// share its connections and have the mailbox open. Messages are dropped after two minutes
-	// without a reader. `"0"` disables the cache.
+	// How much memory is used to cache messages and headers that were just read, so that a user's
+	// other devices get them faster. A backend's messages are only served to clients that use the
+	// same password, share its connections and have the mailbox open. Messages are dropped after two
+	// minutes without a reader. `"0"` disables the cache.
 	BodyCache Size `toml:"body_cache" default:"32MiB" min:"0" max:"64GiB" reload:"yes"`
 	// How much mail Starling prefetches into `body_cache` when a client reads a backend's messages
 	// in order. It never prefetches more than 32 messages, and `"0"` turns this off.

@@ -29,10 +29,12 @@ const (
 	// FieldSent goes with FieldStructure, if the caller needs only the date of the structure. The
 	// store may then set Sent, and leave Structure empty.
 	FieldSent
+	// FieldHeader goes with FieldStructure, and not with FieldBody. It asks for Header.
+	FieldHeader
 )
 
 // A Row is one message. Envelope and Structure are valid until the Page is filled again. The store
-// never changes the bytes of Body, so callers may keep them.
+// never changes the bytes of Body and Header, so callers may keep them.
 type Row struct {
 	UID       imap.UID
 	ModSeq    mailbox.ModSeq
@@ -49,6 +51,9 @@ type Row struct {
 	// Body has the bytes of the message if the store keeps them together with the row, as for small
 	// messages. If Body is empty, use Messages.Body to read the message.
 	Body []byte
+	// Header has the message's header, with its blank line, if the store can read it without opening
+	// the message. If Header is empty, use Messages.Body.
+	Header []byte
 	// DeletedBy says who has deleted a kept message (see Keeper and WithActor). It is empty if this is
 	// not known.
 	DeletedBy string

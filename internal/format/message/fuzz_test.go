@@ -48,6 +48,9 @@ func FuzzParse(f *testing.F) {
 		if preview, err := DecodePreview(stored); err != nil || string(preview) != m.Preview {
 			t.Fatalf("DecodePreview: %q, %v", preview, err)
 		}
+		if size, err := DecodeHeaderSize(stored); err != nil || size != m.Root.BodyStart {
+			t.Fatalf("DecodeHeaderSize: %d, %v", size, err)
+		}
 		for _, needle := range []string{"text", "Grüße"} {
 			x := NewMatcher(needle)
 			x.Envelope(m, "FROM")

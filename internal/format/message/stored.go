@@ -186,6 +186,32 @@ func DecodeEnvelope(b []byte) ([]byte, error) {
 // memory with b.
 func DecodePreview(b []byte) ([]byte, error) {
 	d := decoder{b: b}
+	preview := d.skipToRoot()
+	if d.failed {
+		return nil, ErrCorrupt
+	}
+	return preview, nil
+}
+
+// DecodeHeaderSize returns only the size of a stored Message's header, with its blank line, without
+// allocating memory.
+func DecodeHeaderSize(b []byte) (int64, error) {
+	d := decoder{b: b}
+	d.skipToRoot()
+	d.octet()     // flags
+	for range 3 { // type, subtype and encoding
+		d.bytes()
+	}
+	start := d.length()
+	size := d.length()
+	if d.failed || start != 0 {
+		return 0, ErrCorrupt
+	}
+	return size, nil
+}
+
+// skipToRoot reads all that precedes the root part, and returns the last of it: the preview.
+func (d *decoder) skipToRoot() (preview []byte) {
 	flags, _ := d.preamble()
 	d.length() // size
 	if flags&hasDate != 0 {
@@ -199,11 +225,7 @@ func DecodePreview(b []byte) ([]byte, error) {
 		}
 	}
 	d.bytes() // subject
-	preview := d.bytes()
-	if d.failed {
-		return nil, ErrCorrupt
-	}
-	return preview, nil
+	return d.bytes()
 }
 
 // A decoder reads the stored form. After a failure it returns zero values.

@@ -50,6 +50,10 @@ type Store interface {
 	// Open opens a blob. The blob stays readable until Close, even if it is deleted meanwhile.
 	Open(ctx context.Context, id ID) (Blob, error)
 
+	// ReadStart reads the beginning of a blob into p, which is not empty, and returns the number of
+	// bytes. They are fewer only if the blob is shorter. Unlike Open, it never reads ahead.
+	ReadStart(ctx context.Context, id ID, p []byte) (int, error)
+
 	// Delete deletes a blob. A missing blob is no error.
 	Delete(ctx context.Context, id ID) error
 
@@ -66,6 +70,20 @@ var ErrRefused = errors.New("the object store refuses to send it")
 type Prober interface {
 	// Probe returns the error of Open, but transfers next to nothing.
 	Probe(ctx context.Context, id ID) error
+}
+
+// OpenAndRead is ReadStart for a Store whose Open reads nothing.
+func OpenAndRead(ctx context.Context, s Store, id ID, p []byte) (int, error) {
+	b, err := s.Open(ctx, id)
+	if err != nil {
+		return 0, err
+	}
+	defer b.Close()
+	n, err := b.ReadAt(p, 0)
+	if err == io.EOF {
+		return n, nil
+	}
+	return n, err
 }
 
 // Copy stores the blob id of the Store from under the ID newID in the Store to, and returns its

@@ -58,6 +58,14 @@ func (m *Meter) Open(ctx context.Context, id ID) (Blob, error) {
 	return &meteredBlob{b, m}, nil
 }
 
+// ReadStart implements Store. It counts as an Open and a read.
+func (m *Meter) ReadStart(ctx context.Context, id ID, p []byte) (int, error) {
+	n, err := m.Store.ReadStart(ctx, id, p)
+	m.count(&m.opens, err)
+	m.read.Add(uint64(n))
+	return n, err
+}
+
 // Delete implements Store.
 func (m *Meter) Delete(ctx context.Context, id ID) error {
 	err := m.Store.Delete(ctx, id)

@@ -16,7 +16,7 @@ type Encoding byte
 // The encodings.
 const (
 	Plain Encoding = 0
-	Zstd  Encoding = 1 // one zstd frame (RFC 8878)
+	Zstd  Encoding = 1 // zstd frames (RFC 8878)
 	S2    Encoding = 2 // one S2 block, an extension of Snappy's format
 	// Frames is for bodies with a blob, which is in zstd's seekable format. The data in the database
 	// are the size of the blob (8 bytes, big-endian), then the bytes of the message that precede the
@@ -42,6 +42,8 @@ type Codec struct {
 	s2  bool          // Pack uses S2
 	enc *zstd.Encoder // for frames, and for Pack without S2; nil: nothing is compressed
 	dec *zstd.Decoder
+
+	headerEnc *zstd.Encoder // enc with a checksum in each frame
 }
 
 // NewCodec returns a Codec for bodies of up to MaxInline bytes. If compress is false, the Codec
@@ -55,15 +57,23 @@ func NewCodec(compress bool) (*Codec, error) {
 		return nil, err
 	}
 	c := &Codec{dec: dec}
-	if compress {
-		c.enc, err = zstd.NewWriter(nil,
+	if !compress {
+		return c, nil
+	}
+	newEncoder := func(checksum bool) (*zstd.Encoder, error) {
+		return zstd.NewWriter(nil,
 			zstd.WithEncoderLevel(zstd.SpeedFastest),
 			zstd.WithEncoderConcurrency(concurrency),
 			zstd.WithWindowSize(frameSize),
 			zstd.WithLowerEncoderMem(true),
-			zstd.WithEncoderCRC(false),
+			zstd.WithEncoderCRC(checksum),
 			zstd.WithAllLitEntropyCompression(true)) // base64 has no repetitions, but only 64 different bytes
 	}
+	c.enc, err = newEncoder(false)
+	if err != nil {
+		return nil, err
+	}
+	c.headerEnc, err = newEncoder(true)
 	return c, err
 }
 
@@ -87,10 +97,9 @@ func (c *Codec) Pack(body []byte) ([]byte, Encoding) {
 		e := Plain
 		switch {
 		case c.s2 && len(body) > Small:
-			//lint:ignore SA1019 released versions must read these bodies
-			packed, e = s2.Encode(nil, body), S2
+			packed, e = packS2(body), S2
 		case c.enc != nil:
-			packed, e = c.enc.EncodeAll(body, make([]byte, 0, len(body))), Zstd
+			packed, e = c.packZstd(body), Zstd
 		}
 		// A packed body must be unpacked for each reader. This is only worthwhile if packing saves
 		// at least an eighth.
@@ -141,6 +150,7 @@ func (c *Codec) Unpack(data []byte, e Encoding, size int64) ([]byte, error) {
 func (c *Codec) Close() {
 	if c.enc != nil {
 		c.enc.Close()
+		c.headerEnc.Close()
 	}
 	if c.dec != nil {
 		c.dec.Close()

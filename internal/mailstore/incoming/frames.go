@@ -2,6 +2,7 @@ package incoming
 
 import (
 	"bytes"
+	"cmp"
 	"context"
 	"encoding/binary"
 	"errors"
@@ -31,9 +32,25 @@ const (
 // unchanged.
 type framer struct {
 	src     io.Reader // nil after its end
-	encoder *seekable.Encoder
-	plain   bytes.Buffer
-	packed  []byte // not read yet
+	codec   *Codec
+	encoder *seekable.Encoder // calls EncodeAll
+	plain   bytes.Buffer      // not packed yet
+	packed  []byte            // not read yet
+	started bool              // the first frame is packed
+}
+
+func newFramer(src io.Reader, codec *Codec) (f *framer, err error) {
+	f = &framer{src: src, codec: codec}
+	f.encoder, err = seekable.NewEncoder(f)
+	return f, err
+}
+
+// EncodeAll packs one frame. The first is read without the table, so it has a checksum of its own.
+func (f *framer) EncodeAll(plain, dst []byte) []byte {
+	if !f.started {
+		return f.codec.headerEnc.EncodeAll(plain, dst)
+	}
+	return f.codec.enc.EncodeAll(plain, dst)
 }
 
 func (f *framer) Read(p []byte) (int, error) {
@@ -49,22 +66,27 @@ func (f *framer) Read(p []byte) (int, error) {
 
 // packNext puts the next frame into f.packed, or the table after the last frame. After the table it
 // returns io.EOF.
-func (f *framer) packNext() error {
+func (f *framer) packNext() (err error) {
 	if f.src == nil {
 		return io.EOF
 	}
-	f.plain.Reset()
-	// Unlike io.ReadFull, CopyN tells the end of src from a sender that was interrupted.
-	n, err := io.CopyN(&f.plain, f.src, frameSize)
-	if err != nil && err != io.EOF {
-		return err
+	if f.plain.Len() == 0 {
+		// Unlike io.ReadFull, CopyN tells the end of src from a sender that was interrupted.
+		if _, err := io.CopyN(&f.plain, f.src, frameSize); err != nil && err != io.EOF {
+			return err
+		}
 	}
-	if n == 0 {
+	size := f.plain.Len()
+	if size == 0 {
 		f.src = nil
 		f.packed, err = f.encoder.EndStream()
 		return err
 	}
-	f.packed, err = f.encoder.Encode(f.plain.Bytes())
+	if !f.started {
+		size = cmp.Or(headerEnd(f.plain.Bytes()), size)
+	}
+	f.packed, err = f.encoder.Encode(f.plain.Next(size))
+	f.started = true
 	return err
 }
 

@@ -272,12 +272,12 @@ func TestHugeFrame(t *testing.T) {
 	}
 	defer file.Close()
 	data, _ := io.ReadAll(io.NewSectionReader(file, 0, file.Size()))
-	data[len(data)-9-12+3] = 7 // the highest byte of the only frame's size: 112 MiB
+	data[len(data)-9-12+3] = 7 // the highest byte of the last frame's size: 112 MiB
 	var before, after runtime.MemStats
 	runtime.ReadMemStats(&before)
 	b, err := rc.codec.Open(t.Context(), oneBlob{data: data}, stored(d), d.Bytes)
 	if err == nil {
-		_, err = b.ReadAt(make([]byte, 10), 0)
+		_, err = b.ReadAt(make([]byte, 10), 900)
 	}
 	runtime.ReadMemStats(&after)
 	if n := after.TotalAlloc - before.TotalAlloc; mailbox.KindOf(err) != mailbox.Corrupt || n > 50<<20 {
@@ -296,7 +296,7 @@ func TestDamagedFrameReadAgain(t *testing.T) {
 	}
 	defer file.Close()
 	data, _ := io.ReadAll(io.NewSectionReader(file, 0, file.Size()))
-	data[len(data)-9-12-1] ^= 1 // the checksum of the first of two frames
+	data[len(data)-9-12-1] ^= 1 // the checksum of the last frame but one
 	b, err := rc.codec.Open(t.Context(), oneBlob{data: data}, stored(d), d.Bytes)
 	if err != nil {
 		t.Fatal(err)
@@ -307,7 +307,7 @@ func TestDamagedFrameReadAgain(t *testing.T) {
 			t.Errorf("the intact frame: %q, %v", got, err)
 		}
 		for range 2 {
-			if n, err := b.ReadAt(got, 0); n > 0 || mailbox.KindOf(err) != mailbox.Corrupt {
+			if n, err := b.ReadAt(got, frameSize/2); n > 0 || mailbox.KindOf(err) != mailbox.Corrupt {
 				t.Errorf("the damaged frame: %q, %v", got[:n], err)
 			}
 		}

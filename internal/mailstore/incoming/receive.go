@@ -14,8 +14,6 @@ import (
 	"io"
 	"sync"
 
-	seekable "github.com/SaveTheRbtz/zstd-seekable-format-go/pkg"
-
 	"github.com/starling-mail/starling/internal/format/message"
 	"github.com/starling-mail/starling/internal/mailstore"
 	"github.com/starling-mail/starling/internal/mailstore/blob"
@@ -119,12 +117,12 @@ func (rc *Receiver) receiveLarge(ctx context.Context, d *Draft, r io.Reader, rec
 
 // putFrames is put for a blob with frames.
 func (rc *Receiver) putFrames(ctx context.Context, r io.Reader) (*blobRef, error) {
-	encoder, err := seekable.NewEncoder(rc.codec.enc)
+	sum := crc32.NewIEEE()
+	frames, err := newFramer(io.TeeReader(r, sum), rc.codec)
 	if err != nil {
 		return nil, err
 	}
-	sum := crc32.NewIEEE()
-	ref, err := rc.put(ctx, &framer{src: io.TeeReader(r, sum), encoder: encoder})
+	ref, err := rc.put(ctx, frames)
 	if err != nil {
 		return nil, err
 	}

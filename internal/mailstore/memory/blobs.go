@@ -54,6 +54,11 @@ func (b *blobs) Open(_ context.Context, id blob.ID) (blob.Blob, error) {
 	return body{bytes.NewReader(k.data)}, nil
 }
 
+// ReadStart implements blob.Store.
+func (b *blobs) ReadStart(ctx context.Context, id blob.ID, p []byte) (int, error) {
+	return blob.OpenAndRead(ctx, b, id, p)
+}
+
 // Delete implements blob.Store.
 func (b *blobs) Delete(_ context.Context, id blob.ID) error {
 	b.mu.Lock()

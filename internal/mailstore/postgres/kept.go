@@ -19,7 +19,8 @@ const keptUsage = `SELECT coalesce(sum(size), 0)::bigint, coalesce(sum(messages)
 func (s *Store) KeptPage(
 	ctx context.Context, id mailbox.ID, uids imap.UIDSet, fields mailstore.Fields, limit int, p *mailstore.Page,
 ) error {
-	err := s.page(ctx, ofKept(pageQuery(fields, p.Only)), id, uids, fields, limit, p)
+	query := func(fields mailstore.Fields, only mailstore.Filter) string { return ofKept(pageQuery(fields, only)) }
+	err := s.page(ctx, query, id, uids, fields, limit, p)
 	if deleted := int64(p.ModSeq); deleted > 1 && fields&mailstore.FieldSaved != 0 {
 		for i := range p.Rows {
 			p.Rows[i].Saved = semantics.Time(deleted, 0)

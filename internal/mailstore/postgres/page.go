@@ -19,7 +19,13 @@ import (
 
 // contentFields are the fields in the table bodies.
 const contentFields = mailstore.FieldEnvelope | mailstore.FieldStructure | mailstore.FieldPreview |
-	mailstore.FieldIDs | mailstore.FieldBody
+	mailstore.FieldIDs | bodyFields
+
+// bodyFields are the fields that come from the stored bytes of a message.
+const bodyFields = mailstore.FieldBody | mailstore.FieldHeader
+
+// startOfData has room for nearly all packed headers. PostgreSQL reads no more of the value than that.
+const startOfData = `CASE WHEN c.blob IS NULL THEN substring(c.data FOR 7900) ELSE c.data END`
 
 // These are the conditions of the indexes messages_unseen and messages_marked (\Flagged or
 // \Deleted).
@@ -44,6 +50,10 @@ func pageQuery(fields mailstore.Fields, only mailstore.Filter) string {
 	if onlySent(fields) {
 		structure = `, CASE WHEN m.sent IS NULL
 			THEN (SELECT structure FROM bodies WHERE account = m.account AND body = m.body) END, m.sent`
+	}
+	data := `c.data`
+	if fields&mailstore.FieldBody == 0 {
+		data = startOfData
 	}
 	if only != (mailstore.Filter{}) {
 		filter = `
@@ -73,7 +83,7 @@ func pageQuery(fields mailstore.Fields, only mailstore.Filter) string {
 		{mailstore.FieldIDs, `, m.thread, c.email_id`},
 		{mailstore.FieldPreview, `, c.preview`},
 		{mailstore.FieldEnvelope | mailstore.FieldStructure, structure},
-		{mailstore.FieldBody, `, m.size AS length, c.encoding, c.data`},
+		{bodyFields, `, m.size AS length, c.encoding, ` + data + `, c.blob`},
 		{mailstore.FieldDeletedBy, `, m.deleted_by`},
 	} {
 		if fields&f.fields != 0 {
@@ -95,16 +105,18 @@ func pageQuery(fields mailstore.Fields, only mailstore.Filter) string {
 func (s *Store) Page(
 	ctx context.Context, id mailbox.ID, uids imap.UIDSet, fields mailstore.Fields, limit int, p *mailstore.Page,
 ) error {
-	return s.page(ctx, pageQuery(fields, p.Only), id, uids, fields, limit, p)
+	return s.page(ctx, pageQuery, id, uids, fields, limit, p)
 }
 
 // page implements Page and KeptPage, which differ in their queries.
 func (s *Store) page(
-	ctx context.Context, query string,
+	ctx context.Context, queryFor func(mailstore.Fields, mailstore.Filter) string,
 	id mailbox.ID, uids imap.UIDSet, fields mailstore.Fields, limit int, p *mailstore.Page,
 ) error {
 	const op = "read messages"
+	query := queryFor(fields, p.Only)
 	var seen guestSeen
+	var headers *incoming.HeaderReader
 	var err error
 	// The first ranges fill the page, unless some have no messages.
 	for n := limit + 1; ; n *= 8 {
@@ -112,12 +124,13 @@ func (s *Store) page(
 		p.ModSeq = 0
 		p.More = false
 		seen = guestSeen{}
+		headers = s.codec.NewHeaderReader(fields)
 		from, to := spans(uids[:min(n, len(uids))])
 		args := []any{id[:], from, to, limit + 1}
 		if f := p.Only; f != (mailstore.Filter{}) {
 			args = append(args, int16(f.With), int16(f.Without), int64(min(f.ModSeq, math.MaxInt64)), f.Since, f.Before)
 		}
-		list := []stmt{{SQL: query, Args: args, Scan: s.rowScanner(fields, limit, p)}}
+		list := []stmt{{SQL: query, Args: args, Scan: s.rowScanner(fields, limit, p, headers)}}
 		if !p.Guest.IsZero() {
 			list = inSnapshot(append(list, seen.read(id, p.Guest, from, to, int64(limit+1))))
 		}
@@ -129,6 +142,13 @@ func (s *Store) page(
 	if err == nil && p.ModSeq == 0 {
 		err = refuse(mailbox.NonExistent, op, "no such mailbox")
 	}
+	if err == nil && fields&bodyFields == mailstore.FieldHeader && headers.NeedsWholeData {
+		// A header is very long, or was packed in one piece with its body.
+		return s.page(ctx, queryFor, id, uids, fields|mailstore.FieldBody, limit, p)
+	}
+	if err == nil {
+		headers.Finish(ctx, s.blobs, p)
+	}
 	if seen.private {
 		semantics.ShowPrivateSeen(p.Rows, seen.flags)
 	}
@@ -137,13 +157,15 @@ func (s *Store) page(
 
 // rowScanner returns a function that reads rows of pageQuery into p, until p has limit rows or
 // mailstore.PageSize bytes.
-func (s *Store) rowScanner(fields mailstore.Fields, limit int, p *mailstore.Page) func(records.Row) error {
+func (s *Store) rowScanner(
+	fields mailstore.Fields, limit int, p *mailstore.Page, headers *incoming.HeaderReader,
+) func(records.Row) error {
 	var latest, uid, modseq, received, size, saved, length int64
 	var flags, encoding int16
 	var zone int32
 	var sent pgtype.Int8
 	// These slices are valid until the next row is read.
-	var keywords, structure, preview, thread, emailID, body, deletedBy pgtype.DriverBytes
+	var keywords, structure, preview, thread, emailID, body, blobID, deletedBy pgtype.DriverBytes
 	dest := []any{&latest, &uid, &modseq}
 	for _, f := range []struct {
 		fields mailstore.Fields
@@ -156,7 +178,7 @@ func (s *Store) rowScanner(fields mailstore.Fields, limit int, p *mailstore.Page
 		{mailstore.FieldIDs, []any{&thread, &emailID}},
 		{mailstore.FieldPreview, []any{&preview}},
 		{mailstore.FieldEnvelope | mailstore.FieldStructure, []any{&structure, &sent}},
-		{mailstore.FieldBody, []any{&length, &encoding, &body}},
+		{bodyFields, []any{&length, &encoding, &body, &blobID}},
 		{mailstore.FieldDeletedBy, []any{&deletedBy}},
 	} {
 		if fields&f.fields != 0 {
@@ -202,7 +224,11 @@ func (s *Store) rowScanner(fields mailstore.Fields, limit int, p *mailstore.Page
 			envelope, _ := message.DecodeEnvelope(structure) // empty if the structure is damaged
 			m.Envelope = append(m.Envelope, envelope...)
 		}
-		if len(body) > 0 {
+		if headers != nil {
+			stored := incoming.Stored{Structure: structure, Encoding: incoming.Encoding(encoding), Data: body}
+			copy(stored.Blob[:], blobID)
+			bytes += headers.Add(p, &stored, length)
+		} else if len(body) > 0 {
 			// A damaged body stays empty: Body reports the error for this message alone.
 			m.Body, _ = s.codec.Unpack(body, incoming.Encoding(encoding), length)
 		}

@@ -51,6 +51,11 @@ func (s *drafts) Open(_ context.Context, id blob.ID) (blob.Blob, error) {
 	return opened{f}, nil
 }
 
+// ReadStart implements blob.Store.
+func (s *drafts) ReadStart(ctx context.Context, id blob.ID, p []byte) (int, error) {
+	return blob.OpenAndRead(ctx, s, id, p)
+}
+
 // Delete implements blob.Store.
 func (s *drafts) Delete(_ context.Context, id blob.ID) error {
 	s.mu.Lock()

@@ -46,7 +46,7 @@ func (s *Store) KeptPage(
 	ctx context.Context, id mailbox.ID, uids imap.UIDSet, fields mailstore.Fields, limit int, p *mailstore.Page,
 ) error {
 	var k keptBox
-	err := s.page(ctx, pageRequest{uids, fields, limit}, p, func(c *sqlite3.Conn, op string) (b box, err error) {
+	err := s.page(ctx, pageRequest{uids: uids, fields: fields, limit: limit}, p, func(c *sqlite3.Conn, op string) (b box, err error) {
 		k, err = findKept(c, op, id)
 		return k.box, err
 	})

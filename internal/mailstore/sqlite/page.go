@@ -17,7 +17,10 @@ import (
 )
 
 // contentFields are the fields for which a page also needs the table contents.
-const contentFields = structureFields | mailstore.FieldIDs | mailstore.FieldBody
+const contentFields = structureFields | mailstore.FieldIDs | bodyFields
+
+// bodyFields are the fields that come from the stored bytes of a message.
+const bodyFields = mailstore.FieldBody | mailstore.FieldHeader
 
 // structureFields are the fields that come from the column contents.structure.
 const structureFields = mailstore.FieldEnvelope | mailstore.FieldStructure | mailstore.FieldPreview
@@ -27,6 +30,8 @@ type pageRequest struct {
 	uids   imap.UIDSet
 	fields mailstore.Fields
 	limit  int // of rows
+
+	headers *incoming.HeaderReader // set by page
 }
 
 // pageQuery returns the statement that reads the fields. Connections cache each statement by its
@@ -44,7 +49,7 @@ func pageQuery(fields mailstore.Fields) string {
 		{mailstore.FieldSaved, `, m.saved`},
 		{mailstore.FieldIDs, `, m.thread, c.email_id`},
 		{structureFields, `, c.structure`},
-		{mailstore.FieldBody, `, m.size, ` + bodyColumns},
+		{bodyFields, `, m.size, ` + bodyColumns + `, b.blob`},
 		{mailstore.FieldDeletedBy, `, m.deleted_by`},
 	} {
 		if fields&f.fields != 0 {
@@ -57,7 +62,7 @@ func pageQuery(fields mailstore.Fields) string {
 		// out messages without contents, which only a damaged store has.
 		q.WriteString(` CROSS JOIN contents c ON c.body = m.body`)
 	}
-	if fields&mailstore.FieldBody != 0 {
+	if fields&bodyFields != 0 {
 		q.WriteString(bodyJoins)
 	}
 	q.WriteString(` WHERE m.box = ? AND m.uid BETWEEN ? AND ? ORDER BY m.uid LIMIT ?`)
@@ -68,7 +73,7 @@ func pageQuery(fields mailstore.Fields) string {
 func (s *Store) Page(ctx context.Context, id mailbox.ID, uids imap.UIDSet, fields mailstore.Fields, limit int, p *mailstore.Page) error {
 	const query = `SELECT m.box, m.modseq, m.private_seen, ` + hiddenColumn + `
 		FROM mailboxes m WHERE m.id = ?`
-	return s.page(ctx, pageRequest{uids, fields, limit}, p, func(c *sqlite3.Conn, op string) (b box, err error) {
+	return s.page(ctx, pageRequest{uids: uids, fields: fields, limit: limit}, p, func(c *sqlite3.Conn, op string) (b box, err error) {
 		err = needRow(c, op, "no such mailbox", query, func(r *sqlite3.Stmt) {
 			b.num = r.Int(0)
 			b.ModSeq = mailbox.ModSeq(r.Int(1))
@@ -85,7 +90,8 @@ func (s *Store) page(ctx context.Context, req pageRequest, p *mailstore.Page, fi
 	p.Rows = p.Rows[:0]
 	p.ModSeq = 0
 	p.More = false
-	return s.read(ctx, op, func(c *sqlite3.Conn) error {
+	req.headers = s.codec.NewHeaderReader(req.fields)
+	err := s.read(ctx, op, func(c *sqlite3.Conn) error {
 		b, err := find(c, op)
 		if err != nil {
 			return err
@@ -104,6 +110,10 @@ func (s *Store) page(ctx context.Context, req pageRequest, p *mailstore.Page, fi
 		}
 		return nil
 	})
+	if err == nil {
+		req.headers.Finish(ctx, s.blobs, p)
+	}
+	return err
 }
 
 // errPageFull ends the reading of rows.
@@ -152,7 +162,14 @@ func (s *Store) addMessageRows(c *sqlite3.Conn, b *box, req pageRequest, p *mail
 			return errPageFull
 		}
 		row := p.Add()
-		s.scanRow(r, req.fields, words, row)
+		stored, length := scanRow(r, req.fields, words, row)
+		if req.headers != nil {
+			size += req.headers.Add(p, &stored, length)
+		} else if len(stored.Data) > 0 {
+			// If the body is damaged, it stays empty. The method Body then reports the error for this
+			// message alone.
+			row.Body, _ = s.codec.Unpack(stored.Data, stored.Encoding, length)
+		}
 		size += len(row.Envelope) + len(row.Structure) + len(row.Body)
 		return nil
 	}
@@ -200,8 +217,11 @@ func (e *bundleEntry) fill(m *mailstore.Row, fields mailstore.Fields) {
 	}
 }
 
-// scanRow reads a row of pageQuery.
-func (s *Store) scanRow(r *sqlite3.Stmt, fields mailstore.Fields, words semantics.Words, m *mailstore.Row) {
+// scanRow reads a row of pageQuery into m. For bodyFields it returns the stored message, which is valid
+// until the next row, and its size.
+func scanRow(
+	r *sqlite3.Stmt, fields mailstore.Fields, words semantics.Words, m *mailstore.Row,
+) (body incoming.Stored, size int64) {
 	m.UID, m.ModSeq = imap.UID(r.Int(0)), mailbox.ModSeq(r.Int(1))
 	i := 2
 	if fields&mailstore.FieldFlags != 0 {
@@ -240,17 +260,14 @@ func (s *Store) scanRow(r *sqlite3.Stmt, fields mailstore.Fields, words semantic
 			m.Preview = string(preview)
 		}
 	}
-	if fields&mailstore.FieldBody != 0 {
-		if data := r.Bytes(i + 2); len(data) > 0 {
-			encoding := incoming.Encoding(r.Int(i + 1))
-			size := r.Int(i)
-			// If the body is damaged, m.Body stays empty. The method Body then reports the error
-			// for this message alone.
-			m.Body, _ = s.codec.Unpack(data, encoding, size)
-		}
-		i += 3
+	if fields&bodyFields != 0 {
+		size = r.Int(i)
+		body = incoming.Stored{Structure: m.Structure, Encoding: incoming.Encoding(r.Int(i + 1)), Data: r.Bytes(i + 2)}
+		copy(body.Blob[:], r.Bytes(i+3))
+		i += 4
 	}
 	if fields&mailstore.FieldDeletedBy != 0 {
 		m.DeletedBy = r.Text(i)
 	}
+	return body, size
 }

@@ -1,6 +1,7 @@
 package storetest
 
 import (
+	"crypto/rand"
 	"bytes"
 	"context"
 	"slices"
@@ -56,6 +57,32 @@ func testPage(f *fixture) {
 	f.readPage(inbox, span(1, 1), 0, 5, &p)
 	if r := p.Rows[0]; len(r.Envelope)+len(r.Structure)+len(r.Preview)+len(r.Body) > 0 || r.Size != 0 || r.UID != 1 || r.ModSeq == 0 {
 		f.Errorf("row for which no fields were requested: %+v", r)
+	}
+}
+
+// testPageHeaders: a store gives each row its own header, whatever the size of the message, or no row.
+func testPageHeaders(f *fixture) {
+	_, inbox := f.inbox()
+	var want []string
+	for i, lines := range []int{1, 20_000, 500, 20_000, 100} {
+		header := "Subject: " + strings.Repeat("long ", i) + "\r\n\r\n"
+		f.addMail(inbox, []byte(header+strings.Repeat("A line.\r\n", lines)))
+		want = append(want, header)
+	}
+	long := "X-Report:"
+	for range 900 { // it cannot be compressed
+		long += " " + rand.Text() + "\r\n"
+	}
+	f.addMail(inbox, []byte(long+"\r\nA line.\r\n"))
+	want = append(want, long+"\r\n")
+	var got []string
+	for _, r := range f.rows(inbox, mailstore.FieldHeader|mailstore.FieldStructure) {
+		if len(r.Header) > 0 {
+			got = append(got, string(r.Header))
+		}
+	}
+	if got != nil {
+		f.equal("headers", got, want)
 	}
 }
 

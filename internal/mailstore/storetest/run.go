@@ -110,6 +110,7 @@ func run(t *testing.T, without map[string]string, events bool, open func(t *test
 		}, test: testReplaceWarnings},
 
 		{name: "page", test: testPage},
+		{name: "page of headers", test: testPageHeaders},
 		{name: "page of large rows", test: testPageSize},
 		{name: "page is one snapshot", test: testPageSnapshot},
 		{name: "snapshot", test: testSnapshot},
@@ -209,6 +210,7 @@ func run(t *testing.T, without map[string]string, events bool, open func(t *test
 			f.done = f.done || !events
 			f.verify()
 			f.verifyQuotas()
+			f.verifyInventory()
 		})
 	}
 }

@@ -195,6 +195,11 @@ func disconnected(err error) bool {
 	return false
 }
 
+// ReadStart implements blob.Store.
+func (s *Store) ReadStart(ctx context.Context, id blob.ID, p []byte) (int, error) {
+	return blob.OpenAndRead(ctx, s, id, p)
+}
+
 // Delete implements blob.Store. It does not sync the directory, so after a power loss the blob may
 // exist again. The mail store then finds it when it searches for blobs without a message.
 func (s *Store) Delete(_ context.Context, id blob.ID) error {

@@ -144,15 +144,21 @@ func (s *Store) Open(ctx context.Context, id blob.ID) (blob.Blob, error) {
 	return o, nil
 }
 
+// ReadStart implements blob.Store.
+func (s *Store) ReadStart(ctx context.Context, id blob.ID, p []byte) (int, error) {
+	n, _, err := s.get(ctx, id, p, 0)
+	if response(err).StatusCode == http.StatusRequestedRangeNotSatisfiable { // the blob is empty
+		return 0, nil
+	}
+	return n, readFailure("read blob", err)
+}
+
 var _ blob.Prober = (*Store)(nil)
 
 // Probe implements blob.Prober. It reads one byte, because HEAD succeeds for an archived object.
 func (s *Store) Probe(ctx context.Context, id blob.ID) error {
-	_, _, err := s.get(ctx, id, make([]byte, 1), 0)
-	if response(err).StatusCode == http.StatusRequestedRangeNotSatisfiable { // the blob is empty
-		return nil
-	}
-	return readFailure("probe blob", err)
+	_, err := s.ReadStart(ctx, id, make([]byte, 1))
+	return err
 }
 
 // hold records that a blob is open, or returns false if the blob is deleted.

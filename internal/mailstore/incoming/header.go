@@ -1,0 +1,208 @@
+package incoming
+
+import (
+	"bytes"
+	"context"
+	"encoding/binary"
+
+	"github.com/klauspost/compress/s2"
+	"github.com/klauspost/compress/zstd"
+	"golang.org/x/sync/errgroup"
+
+	"github.com/starling-mail/starling/internal/format/message"
+	"github.com/starling-mail/starling/internal/mailstore"
+	"github.com/starling-mail/starling/internal/mailstore/blob"
+	"github.com/starling-mail/starling/mailbox"
+)
+
+// Clients list headers far more often than they read bodies. So a header is packed apart from the rest
+// of its message: as the first zstd frame, or as the first literal of an S2 block. Unpack and Open need
+// not know that, and the functions here also accept messages that are packed in one piece.
+
+const (
+	maxHeader     = frameSize // in bytes; a longer header is read with its body
+	headersAtOnce = 16        // blobs that are read at the same time
+
+	// s2Literal is the tag of a literal whose length, less one, follows in two bytes.
+	s2Literal = 61 << 2
+
+	// Sizes in a zstd frame (RFC 8878 §3.1.1). A block that cannot be compressed is stored as it is.
+	blockHeaderSize = 3
+	checksumSize    = 4
+	frameOverhead   = zstd.HeaderMaxSize + checksumSize
+)
+
+// headerEnd returns the size of the header at the beginning of text, or 0 if it does not end in time.
+func headerEnd(text []byte) int {
+	const end = "\n\r\n"
+	at := bytes.Index(text[:min(len(text), maxHeader)], []byte(end))
+	if at < 0 {
+		return 0
+	}
+	return at + len(end)
+}
+
+func packS2(body []byte) []byte {
+	n := headerEnd(body)
+	//lint:ignore SA1019 released versions must read these bodies
+	rest := s2.Encode(nil, body[n:])
+	if n == 0 {
+		return rest
+	}
+	_, lengthSize := binary.Uvarint(rest)
+	packed := make([]byte, 0, 2*binary.MaxVarintLen32+n+len(rest))
+	packed = binary.AppendUvarint(packed, uint64(len(body)))
+	packed = append(packed, s2Literal)
+	packed = binary.LittleEndian.AppendUint16(packed, uint16(n-1))
+	packed = append(packed, body[:n]...)
+	return append(packed, rest[lengthSize:]...)
+}
+
+func (c *Codec) packZstd(body []byte) []byte {
+	packed := make([]byte, 0, len(body))
+	if n := headerEnd(body); n > 0 && len(body) > Small {
+		packed = c.enc.EncodeAll(body[:n], packed)
+		body = body[n:]
+	}
+	return c.enc.EncodeAll(body, packed)
+}
+
+// firstLiteral returns the bytes with which an S2 block begins, if they are stored as packS2 does.
+func firstLiteral(data []byte) []byte {
+	_, lengthSize := binary.Uvarint(data)
+	data = data[max(lengthSize, 0):]
+	if lengthSize <= 0 || len(data) < 3 || data[0] != s2Literal {
+		return nil
+	}
+	n := int(binary.LittleEndian.Uint16(data[1:])) + 1
+	return data[3:min(3+n, len(data))]
+}
+
+// firstFrame unpacks the zstd frame at the beginning of data. It returns nil unless this is a single
+// intact block.
+func (c *Codec) firstFrame(data []byte, needsChecksum bool) []byte {
+	var h zstd.Header
+	if c.dec == nil || h.Decode(data) != nil || !h.FirstBlock.Last || needsChecksum && !h.HasCheckSum {
+		return nil
+	}
+	size := h.HeaderSize + blockHeaderSize + h.FirstBlock.CompressedSize
+	if h.HasCheckSum {
+		size += checksumSize
+	}
+	if size > len(data) {
+		return nil
+	}
+	plain, err := c.dec.DecodeAll(data[:size], nil)
+	if err != nil {
+		return nil
+	}
+	return plain
+}
+
+// A HeaderReader sets the field Header of the rows of one page. It leaves the field empty after any
+// failure, which Messages.Body then reports for that message alone.
+type HeaderReader struct {
+	// NeedsWholeData means that Add has found no header in the Data of a message without a blob. It
+	// is for callers that give only the beginning of these Data.
+	NeedsWholeData bool
+
+	codec  *Codec
+	inBlob []blobHeader
+}
+
+// A blobHeader is a header that has yet to be read from a blob.
+type blobHeader struct {
+	row    int
+	size   int
+	blob   blob.ID
+	framed bool
+	own    []byte // see Frames
+}
+
+// NewHeaderReader returns a HeaderReader for one page with these fields, or nil if it has no headers.
+func (c *Codec) NewHeaderReader(fields mailstore.Fields) *HeaderReader {
+	if fields&mailstore.FieldHeader == 0 {
+		return nil
+	}
+	return &HeaderReader{codec: c}
+}
+
+// Add takes the stored message of the last row of p, with its size, and returns the size of its header.
+// It keeps no memory of b, and does not wait for the blob store.
+func (h *HeaderReader) Add(p *mailstore.Page, b *Stored, size int64) int {
+	headerSize, err := message.DecodeHeaderSize(b.Structure)
+	if err != nil || headerSize == 0 || headerSize > maxHeader {
+		return 0
+	}
+	row, n := len(p.Rows)-1, int(headerSize)
+	switch {
+	case b.Blob.IsZero():
+		p.Rows[row].Header = h.codec.inlineHeader(b, size, n)
+		h.NeedsWholeData = h.NeedsWholeData || p.Rows[row].Header == nil
+	case b.Encoding == Plain:
+		h.inBlob = append(h.inBlob, blobHeader{row: row, size: n, blob: b.Blob})
+	case b.Encoding == Frames && len(b.Data) >= sizeField:
+		own := bytes.Clone(b.Data[sizeField:])
+		h.inBlob = append(h.inBlob, blobHeader{row: row, size: n, blob: b.Blob, framed: true, own: own})
+	}
+	return n
+}
+
+func (c *Codec) inlineHeader(b *Stored, size int64, n int) []byte {
+	var start []byte
+	switch b.Encoding {
+	case Plain:
+		start = b.Data
+	case S2:
+		start = firstLiteral(b.Data)
+	case Zstd:
+		start = c.firstFrame(b.Data, false)
+	}
+	if len(start) < n {
+		start, _ = c.Unpack(b.Data, b.Encoding, size)
+	}
+	if len(start) < n {
+		return nil
+	}
+	return bytes.Clone(start[:n])
+}
+
+// Finish reads the headers that are in blobs. An outage of the blob store ends it. h may be nil.
+func (h *HeaderReader) Finish(ctx context.Context, blobs blob.Store, p *mailstore.Page) {
+	if h == nil || len(h.inBlob) == 0 {
+		return
+	}
+	reads, readCtx := errgroup.WithContext(ctx)
+	reads.SetLimit(headersAtOnce)
+	for _, b := range h.inBlob {
+		if readCtx.Err() != nil {
+			break
+		}
+		reads.Go(func() error {
+			header, err := h.codec.blobHeader(readCtx, blobs, b)
+			if mailbox.KindOf(err) == mailbox.Unavailable {
+				return err
+			}
+			p.Rows[b.row].Header = header
+			return nil
+		})
+	}
+	_ = reads.Wait() // see HeaderReader
+}
+
+// blobHeader returns nil if the header has no frame of its own.
+func (c *Codec) blobHeader(ctx context.Context, blobs blob.Store, b blobHeader) ([]byte, error) {
+	start := make([]byte, max(b.size-len(b.own), 0)+frameOverhead)
+	n, err := blobs.ReadStart(ctx, b.blob, start)
+	if err != nil {
+		return nil, err
+	}
+	start = start[:n]
+	if b.framed {
+		start = append(b.own, c.firstFrame(start, true)...)
+	}
+	if len(start) < b.size {
+		return nil, nil
+	}
+	return start[:b.size], nil
+}

@@ -1,0 +1,124 @@
+package incoming
+
+import (
+	"context"
+	"strings"
+	"testing"
+
+	"github.com/klauspost/compress/s2"
+
+	"github.com/starling-mail/starling/internal/format/message"
+	"github.com/starling-mail/starling/internal/mailstore"
+	"github.com/starling-mail/starling/internal/mailstore/blob"
+	"github.com/starling-mail/starling/mailbox"
+)
+
+// headerOf returns the header that a page gets for a stored message.
+func headerOf(ctx context.Context, rc *Receiver, b *Stored, size int64) string {
+	var p mailstore.Page
+	p.Add()
+	headers := rc.codec.NewHeaderReader(mailstore.FieldHeader)
+	headers.Add(&p, b, size)
+	headers.Finish(ctx, rc.blobs, &p)
+	return string(p.Rows[0].Header)
+}
+
+// TestHeaders: in each way of storing, a header is right or absent, and that of an ordinary message needs
+// no other bytes.
+func TestHeaders(t *testing.T) {
+	fast, err := NewFastCodec(true)
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer fast.Close()
+	const own = "Delivered-To: ada\r\n"
+	body := strings.Repeat("The same line again.\r\n", 9000)
+	ordinary := "X-Noise: " + attachment(2000)[len(mail):] + "\r\nSubject: s\r\n\r\n"
+	for name, way := range map[string]struct {
+		inline int
+		codec  *Codec
+	}{
+		"plain":      {MaxInline, codec(t, false)},
+		"S2":         {MaxInline, fast},
+		"zstd":       {MaxInline, codec(t, true)},
+		"plain blob": {10, codec(t, false)},
+		"frames":     {10, codec(t, true)},
+	} {
+		t.Run(name, func(t *testing.T) {
+			meter := blob.NewMeter(receiver(t, 1).blobs)
+			rc := NewReceiver(way.inline, message.Limits{}, meter, way.codec)
+			rc.UseFrames = func(context.Context) bool { return true }
+			for _, c := range []struct{ header, body string }{
+				{"\r\n", body},
+				{"Subject: LF\n\n", body},
+				{"Subject: LF\n\n", "text\r\n\r\n" + body},
+				{"Subject: no body\r\n", ""},
+				{strings.Repeat("X: long\r\n", maxHeader/9+1) + "\r\n", body},
+			} {
+				d := mustCopy(t, rc, own, c.header+c.body, nil)
+				wantText(t, d, own+c.header+c.body)
+				if got := headerOf(t.Context(), rc, stored(d), d.Bytes); got != "" && got != own+c.header {
+					t.Errorf("got %.80q for the header %.80q", got, c.header)
+				}
+			}
+
+			d := mustCopy(t, rc, own, ordinary+body, nil)
+			wantText(t, d, own+ordinary+body)
+			b := stored(d)
+			if b.Blob.IsZero() {
+				b.Data = b.Data[:len(b.Data)-10] // so the body cannot be unpacked
+			}
+			before := meter.Stats().ReadBytes
+			if got := headerOf(t.Context(), rc, b, d.Bytes); got != own+ordinary {
+				t.Errorf("got the header %.80q", got)
+			}
+			if read := meter.Stats().ReadBytes - before; read > uint64(len(ordinary))+100 {
+				t.Errorf("%d bytes were read for a header of %d", read, len(ordinary))
+			}
+		})
+	}
+}
+
+// TestHeaderPackedWithBody has messages that are packed in one piece, as in older stores.
+func TestHeaderPackedWithBody(t *testing.T) {
+	rc := receiver(t, MaxInline)
+	text := []byte(mail + strings.Repeat("The same line again.\r\n", 9000))
+	d := mustCopy(t, rc, "", string(text), nil)
+	//lint:ignore SA1019 stores have bodies in this format
+	for e, data := range map[Encoding][]byte{S2: s2.Encode(nil, text), Zstd: rc.codec.enc.EncodeAll(text, nil)} {
+		b := &Stored{Structure: d.Structure, Encoding: e, Data: data}
+		if got := headerOf(t.Context(), rc, b, d.Bytes); got+"text\r\n" != mail {
+			t.Errorf("encoding %d: got %q", e, got)
+		}
+	}
+}
+
+// changedStart is a blob store that changes one byte, or fails.
+type changedStart struct {
+	blob.Store
+	at  int
+	err error
+}
+
+func (s changedStart) ReadStart(ctx context.Context, id blob.ID, p []byte) (int, error) {
+	n, _ := s.Store.ReadStart(ctx, id, p)
+	p[s.at] ^= 1
+	return n, s.err
+}
+
+// TestDamagedHeaderFrame: the checksum in the table is not read, so the frame's own must find the damage.
+func TestDamagedHeaderFrame(t *testing.T) {
+	rc, meter := framing(t)
+	d := mustCopy(t, rc, "", attachment(1000), nil)
+	want := strings.TrimSuffix(mail, "text\r\n")
+	for at := range len(want) + frameOverhead {
+		rc.blobs = changedStart{Store: meter, at: at}
+		if got := headerOf(t.Context(), rc, stored(d), d.Bytes); got != "" && got != want {
+			t.Errorf("with damage at byte %d: %q", at, got)
+		}
+	}
+	rc.blobs = changedStart{Store: meter, at: len(want) + frameOverhead - 1, err: &mailbox.Error{Kind: mailbox.Unavailable}}
+	if got := headerOf(t.Context(), rc, stored(d), d.Bytes); got != "" {
+		t.Errorf("during an outage: %q", got)
+	}
+}
