@@ -68,3 +68,20 @@ func relayMode(imapd string, users int) []scene {
 		},
 	}
 }
+
+// downloads measures the CPU time that proxies need for large messages. Clients use TLS.
+func downloads(imapd string) []scene {
+	tracking := starling("Starling", imapd, 1, node.Settings{"store": {"kind": "none"}})
+	return []scene{{
+		table:  "downloads",
+		users:  1,
+		behind: &dovecot.Config{Format: "sdbox", NoSync: true},
+		peers:  []peer{tracking, nginxPeer("128k"), relayPeer("Starling, relay", imapd)},
+		list: []measurement{{
+			name:      "download_cpu",
+			args:      "mix -n 1 -users 1 -t 3s -size 10000000 -op fetchbody -mailbox large -fill 3 -tls",
+			onlyProxy: true,
+			rows:      []row{{"download_cpu_ms", "download of 10 MB: CPU time, ms", "server_cpu_ms_per_op"}},
+		}},
+	}}
+}

@@ -53,6 +53,8 @@ type server struct {
 	empty  int64                                // bytes on disk before the first mail
 	disk   func(context.Context) (int64, error) // returns the bytes that the mail takes
 	index  func(context.Context) (int64, error) // waits for the search index, and returns its bytes; nil: there is none
+
+	importMaildir func(ctx context.Context, user, dir string) error // into INBOX; nil for nginx
 }
 
 func (s *server) close() error {
@@ -134,6 +136,10 @@ func starling(name, imapd string, nodes int, settings node.Settings) peer {
 		s.nodes = running
 		first := running[0]
 		s.log = func() string { return first.Log() }
+		s.importMaildir = func(ctx context.Context, user, dir string) error {
+			_, err := first.Run(ctx, "", "import", user, dir)
+			return err
+		}
 		s.restart = func(ctx context.Context) error {
 			at := slices.Index(s.pids, first.PID())
 			if err := errors.Join(first.Close(), first.Start(ctx)); err != nil {
@@ -202,6 +208,10 @@ func dovecotPeer(name string, c dovecot.Config) peer {
 			closers:  []func() error{d.Close},
 		}
 		s.log = func() string { return d.Log() }
+		s.importMaildir = func(ctx context.Context, user, dir string) error {
+			_, err := d.Doveadm(ctx, "", "import", "-u", user, "maildir:"+dir, "", "all")
+			return err
+		}
 		s.disk = func(context.Context) (int64, error) { return diskUse(d.Folder()) }
 		s.restart = func(ctx context.Context) error {
 			if err := errors.Join(d.Stop(time.Minute), d.Restart(ctx)); err != nil {
