@@ -6,9 +6,10 @@ import (
 	"net"
 	"net/netip"
 	"os"
-	"regexp"
 	"slices"
 	"strings"
+
+	"github.com/starling-mail/starling/internal/base/lazy"
 )
 
 // A hostAddress is an address of this machine.
@@ -20,7 +21,7 @@ type hostAddress struct {
 // containerInterface matches the names of the interfaces by which this machine reaches its own
 // containers and virtual machines. An address of such an interface cannot be advertised, because
 // other machines use the same address for their own containers.
-var containerInterface = regexp.MustCompile(`^(docker|podman|nerdctl|cni|veth|virbr|vnet|lxcbr|lxdbr` +
+var containerInterface = lazy.Regexp(`^(docker|podman|nerdctl|cni|veth|virbr|vnet|lxcbr|lxdbr` +
 	`|flannel|cali|cilium|weave|kube|br-[0-9a-f]{12}$)`)
 
 // A sourceFunc returns the source address of packets to an address, or an invalid address if there
@@ -139,7 +140,7 @@ func (s *surroundings) toward(nodes []netip.Addr) []candidate {
 func (s *surroundings) guesses() []candidate {
 	var list []candidate
 	for _, a := range s.here {
-		if !a.IsLoopback() && !a.IsLinkLocalUnicast() && !containerInterface.MatchString(a.iface) {
+		if !a.IsLoopback() && !a.IsLinkLocalUnicast() && !containerInterface().MatchString(a.iface) {
 			list = append(list, candidate{a.Addr, guessed})
 		}
 	}

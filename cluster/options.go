@@ -7,7 +7,6 @@ import (
 	"fmt"
 	"net"
 	"net/netip"
-	"regexp"
 	"time"
 
 	"github.com/rs/zerolog"
@@ -15,6 +14,7 @@ import (
 	"github.com/starling-mail/starling/eventbus"
 	"github.com/starling-mail/starling/eventbus/codec"
 	"github.com/starling-mail/starling/internal/base/defaults"
+	"github.com/starling-mail/starling/internal/base/lazy"
 	"github.com/starling-mail/starling/mailbox"
 )
 
@@ -161,11 +161,11 @@ type Resolver interface {
 	LookupSRV(ctx context.Context, service, proto, name string) (string, []*net.SRV, error)
 }
 
-var nameForm = regexp.MustCompile(`^[a-z0-9]([a-z0-9.-]{0,61}[a-z0-9])?$`)
+var nameForm = lazy.Regexp(`^[a-z0-9]([a-z0-9.-]{0,61}[a-z0-9])?$`)
 
 // CheckName checks the name of a node or a cluster.
 func CheckName(s string) error {
-	if !nameForm.MatchString(s) {
+	if !nameForm().MatchString(s) {
 		const format = "name %q: want at most %d lower-case letters, digits, hyphens and dots, a letter or digit first and last"
 		return fmt.Errorf(format, s, maxName)
 	}

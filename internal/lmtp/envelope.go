@@ -3,8 +3,9 @@ package lmtp
 import (
 	"bufio"
 	"bytes"
-	"regexp"
 	"strings"
+
+	"github.com/starling-mail/starling/internal/base/lazy"
 )
 
 // Dovecot accepts addresses without a domain, as RFC 5321 §4.1.1.3 requires for <Postmaster>, and
@@ -15,12 +16,12 @@ const (
 )
 
 var (
-	envelopeCommand = regexp.MustCompile(`(?i)^(MAIL |RCPT |NOOP\s)`)
+	envelopeCommand = lazy.Regexp(`(?i)^(MAIL |RCPT |NOOP\s)`)
 	// pathCommand captures the verb, the path without its source route, and the parameters.
-	pathCommand = regexp.MustCompile(`(?i)^(MAIL FROM|RCPT TO): *<` + sourceRoute + `(` + lenientPath + `)>(.*)\n`)
+	pathCommand = lazy.Regexp(`(?i)^(MAIL FROM|RCPT TO): *<` + sourceRoute + `(` + lenientPath + `)>(.*)\n`)
 	// backendParameter matches the parameters of RCPT that are passed on. Dovecot accepts ORCPT without
 	// announcing DSN. go-smtp would announce it, and MTAs would then expect notifications. IGNOREQUOTA is Cyrus's.
-	backendParameter = regexp.MustCompile(`(?i)^(ORCPT=[^\x00- \x7f]+|IGNOREQUOTA)$`)
+	backendParameter = lazy.Regexp(`(?i)^(ORCPT=[^\x00- \x7f]+|IGNOREQUOTA)$`)
 )
 
 const (
@@ -41,13 +42,13 @@ func (c *conn) readEnvelopeLine() ([]byte, error) {
 	if err != nil && err != bufio.ErrBufferFull {
 		return nil, err
 	}
-	c.inEnvelope.Store(err == nil && envelopeCommand.Match(line))
+	c.inEnvelope.Store(err == nil && envelopeCommand().Match(line))
 	return line, nil
 }
 
 // adaptCommand rewrites MAIL or RCPT for go-smtp, which refuses many forms that Dovecot or Cyrus accept.
 func adaptCommand(line []byte) ([]byte, arguments) {
-	match := pathCommand.FindStringSubmatch(string(line))
+	match := pathCommand().FindStringSubmatch(string(line))
 	if match == nil {
 		return line, arguments{}
 	}
@@ -58,7 +59,7 @@ func adaptCommand(line []byte) ([]byte, arguments) {
 	for parameter := range strings.FieldsFuncSeq(match[3], isSeparator) {
 		switch {
 		case isSender && strings.HasPrefix(strings.ToUpper(parameter), "AUTH="): // unused, so any value will do
-		case !isSender && backendParameter.MatchString(parameter):
+		case !isSender && backendParameter().MatchString(parameter):
 			original.parameters = append(original.parameters, parameter)
 		default:
 			command += " " + parameter

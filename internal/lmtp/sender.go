@@ -2,9 +2,9 @@ package lmtp
 
 import (
 	"bytes"
-	"regexp"
 	"strings"
 
+	"github.com/starling-mail/starling/internal/base/lazy"
 	"github.com/starling-mail/starling/internal/format/message"
 )
 
@@ -18,14 +18,14 @@ type sentAs struct {
 const maxLogged = 250
 
 // fieldValue matches a line and the following ones that begin with a space or tab.
-var fieldValue = regexp.MustCompile(`^.*(\n[ \t].*)*`)
+var fieldValue = lazy.Regexp(`^.*(\n[ \t].*)*`)
 
 // readSentAs finds the identifiers in the header. start is the beginning of the message.
 func readSentAs(start []byte) sentAs {
 	value := func(field string) string { // value of the first field with this name
 		lines := message.FilterHeader(start, []string{field}, false)
 		_, text, _ := bytes.Cut(lines, []byte(":"))
-		return string(bytes.TrimSpace(fieldValue.Find(text)))
+		return string(bytes.TrimSpace(fieldValue().Find(text)))
 	}
 	id := value("Message-ID")
 	return sentAs{messageID: id[:min(len(id), maxLogged)], queueID: queueID(value("Received"))}

@@ -2,10 +2,11 @@ package status
 
 import (
 	"cmp"
-	"regexp"
 	"slices"
 	"strings"
 	"time"
+
+	"github.com/starling-mail/starling/internal/base/lazy"
 )
 
 // This file has the notes about single clients.
@@ -147,14 +148,14 @@ func clientText(kind Kind, subject string, times int) string {
 
 // safeWord matches names that operators can paste into a shell. Anyone can choose those of refused
 // logins.
-var safeWord = regexp.MustCompile(`^\w[\w.@+-]*$`)
+var safeWord = lazy.Regexp(`^\w[\w.@+-]*$`)
 
 // fillRemedy replaces the placeholders USER and ADDRESS, as far as their values are known.
 func fillRemedy(remedy, user, address string) string {
 	if address != "" {
 		remedy = strings.ReplaceAll(remedy, "ADDRESS", address)
 	}
-	if safeWord.MatchString(user) {
+	if safeWord().MatchString(user) {
 		remedy = strings.ReplaceAll(remedy, "USER", user)
 	}
 	return remedy

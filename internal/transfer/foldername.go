@@ -2,13 +2,13 @@ package transfer
 
 import (
 	"encoding/hex"
-	"regexp"
 	"strings"
 	"unicode/utf8"
 
 	"golang.org/x/text/encoding/charmap"
 	"golang.org/x/text/unicode/norm"
 
+	"github.com/starling-mail/starling/internal/base/lazy"
 	"github.com/starling-mail/starling/internal/format/imapwire"
 	"github.com/starling-mail/starling/mailbox"
 )
@@ -65,14 +65,14 @@ func SafeLevel(level string) string {
 // folders.
 const evolutionFile = "..maildir++"
 
-var evolutionEscape = regexp.MustCompile("_[0-9A-Fa-f]{2}")
+var evolutionEscape = lazy.Regexp("_[0-9A-Fa-f]{2}")
 
 // evolutionToName converts the name of a folder in Evolution's Maildir, without its first dot, to
 // the name of a mailbox. "_2E" is a dot. An empty first level means INBOX.
 func evolutionToName(folder string) string {
 	levels := strings.Split(folder, ".")
 	for i, level := range levels {
-		levels[i] = SafeLevel(evolutionEscape.ReplaceAllStringFunc(level, func(code string) string {
+		levels[i] = SafeLevel(evolutionEscape().ReplaceAllStringFunc(level, func(code string) string {
 			b, _ := hex.DecodeString(code[1:]) // the digits are valid
 			return string(b)
 		}))

@@ -8,12 +8,12 @@ import (
 	"io/fs"
 	"os"
 	"path/filepath"
-	"regexp"
 	"strconv"
 	"strings"
 
 	"github.com/emersion/go-imap/v2"
 
+	"github.com/starling-mail/starling/internal/base/lazy"
 	"github.com/starling-mail/starling/internal/format/uidset"
 )
 
@@ -21,7 +21,7 @@ import (
 const mhSequencesFile = ".mh_sequences"
 
 // mhDeleted matches the names that MH gives to the files of deleted messages.
-var mhDeleted = regexp.MustCompile("^[,#][0-9]+$")
+var mhDeleted = lazy.Regexp("^[,#][0-9]+$")
 
 // maxSequences is the number of bytes of a sequences file that are read.
 const maxSequences = 16 << 20

@@ -4,13 +4,14 @@ import (
 	"encoding/json"
 	"os"
 	"path/filepath"
-	"regexp"
 	"strings"
+
+	"github.com/starling-mail/starling/internal/base/lazy"
 )
 
 // If a folder's name is too long or invalid as a file name, Thunderbird uses another name for its
 // file. mozillaHash matches the end of such a file name.
-var mozillaHash = regexp.MustCompile("[0-9a-f]{8}$")
+var mozillaHash = lazy.Regexp("[0-9a-f]{8}$")
 
 // mozillaNames returns the names of folders that Thunderbird does not use as file names. The keys
 // are the paths of the mbox files. The names are in the Thunderbird profile at path, or in the
@@ -36,7 +37,7 @@ func mozillaNames(path string) map[string]string {
 		// The profile may have been copied from another place or operating system.
 		index = strings.ReplaceAll(strings.TrimSuffix(index, ".msf"), `\`, "/")
 		for _, kind := range []string{"/Mail/", "/ImapMail/"} {
-			if i := strings.LastIndex(index, kind); i >= 0 && mozillaHash.MatchString(index) && f.Name != "" {
+			if i := strings.LastIndex(index, kind); i >= 0 && mozillaHash().MatchString(index) && f.Name != "" {
 				names[filepath.Join(path, index[i:])] = f.Name
 			}
 		}

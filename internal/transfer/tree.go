@@ -143,7 +143,7 @@ func (t *tree) folder(path string, levels []string, outer nesting) error {
 			}
 		case !info.Mode().IsRegular():
 			t.leaveOut(full, notFile)
-		case mhDeleted.MatchString(e.Name()):
+		case mhDeleted().MatchString(e.Name()):
 			t.leaveOut(full, "deleted in MH, but still in the folder")
 		case e.Name() == cyrusIndex:
 			t.doubt(full, errCyrusIndex)

@@ -3,9 +3,10 @@ package addresslist
 
 import (
 	"fmt"
-	"regexp"
 	"strings"
 	"unicode"
+
+	"github.com/starling-mail/starling/internal/base/lazy"
 )
 
 // IsSeparator reports whether r stands between two names: white space, a comma or a semicolon, also
@@ -13,8 +14,8 @@ import (
 func IsSeparator(r rune) bool { return unicode.IsSpace(r) || strings.ContainsRune(",;，；、", r) }
 
 var (
-	bracketed = regexp.MustCompile(`(?:"[^"]*"\s*)?<\s*([^<>]*?)\s*>`) // with a quoted display name
-	quoted    = regexp.MustCompile(`^"([^"]+)"$`)
+	bracketed = lazy.Regexp(`(?:"[^"]*"\s*)?<\s*([^<>]*?)\s*>`) // with a quoted display name
+	quoted    = lazy.Regexp(`^"([^"]+)"$`)
 )
 
 // Split returns the names in a text, without checking them. Before an address in angle brackets, as in
@@ -22,7 +23,7 @@ var (
 // begins no earlier than after the previous address, semicolon or line.
 func Split(text string) (names []string) {
 	end := 0
-	for _, m := range bracketed.FindAllStringSubmatchIndex(text, -1) {
+	for _, m := range bracketed().FindAllStringSubmatchIndex(text, -1) {
 		before := text[end:m[0]]
 		if hasQuotedName := text[m[0]] == '"'; !hasQuotedName {
 			before = withoutDisplayName(before)
@@ -38,7 +39,7 @@ func Split(text string) (names []string) {
 
 func appendWords(names []string, text string) []string {
 	for word := range strings.FieldsFuncSeq(text, IsSeparator) {
-		names = append(names, quoted.ReplaceAllString(word, "$1"))
+		names = append(names, quoted().ReplaceAllString(word, "$1"))
 	}
 	return names
 }
@@ -61,8 +62,8 @@ func withoutDisplayName(text string) string {
 const specials = `()<>[]:;@,"`
 
 var (
-	domainName     = regexp.MustCompile(`^[\w\x{80}-\x{10FFFF}-]+(\.[\w\x{80}-\x{10FFFF}-]+)*$`)
-	addressLiteral = regexp.MustCompile(`^\[(ipv6:)?[0-9a-f.:]+\]$`) // RFC 5321 §4.1.3
+	domainName     = lazy.Regexp(`^[\w\x{80}-\x{10FFFF}-]+(\.[\w\x{80}-\x{10FFFF}-]+)*$`)
+	addressLiteral = lazy.Regexp(`^\[(ipv6:)?[0-9a-f.:]+\]$`) // RFC 5321 §4.1.3
 )
 
 // Check returns an error if no mail can be sent to a normalised name. The name need not have a domain.
@@ -71,7 +72,7 @@ func Check(name string) error {
 	if at := strings.LastIndexByte(name, '@'); at >= 0 {
 		local = name[:at]
 		domain := name[at+1:]
-		if !domainName.MatchString(domain) && !addressLiteral.MatchString(domain) {
+		if !domainName().MatchString(domain) && !addressLiteral().MatchString(domain) {
 			return fmt.Errorf("%s cannot receive mail: %q is not a valid domain", name, domain)
 		}
 	}

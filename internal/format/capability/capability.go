@@ -3,9 +3,10 @@ package capability
 
 import (
 	"errors"
-	"regexp"
 	"slices"
 	"strings"
+
+	"github.com/starling-mail/starling/internal/base/lazy"
 )
 
 // requirements has the capabilities that a client may use if it sees the key. A name without "="
@@ -36,7 +37,7 @@ var requirements = map[string][]string{
 	},
 }
 
-var validName = regexp.MustCompile(`^[A-Za-z0-9][\w.+/-]*(=[\w.+/=-]+)?$`)
+var validName = lazy.Regexp(`^[A-Za-z0-9][\w.+/-]*(=[\w.+/=-]+)?$`)
 
 // CheckHideable returns the reason why name cannot be hidden, or nil. It accepts unknown names, because
 // backends have capabilities of their own.
@@ -47,7 +48,7 @@ func CheckHideable(name string) error {
 	case "IMAP4REV1":
 		return errors.New("cannot be hidden: clients would not recognize an IMAP server")
 	}
-	if !validName.MatchString(name) {
+	if !validName().MatchString(name) {
 		return errors.New(`is not a capability; allowed: one name per item, such as "CONDSTORE" or "AUTH=LOGIN"`)
 	}
 	return nil

@@ -1,8 +1,9 @@
 package imapwire
 
 import (
-	"regexp"
 	"strings"
+
+	"github.com/starling-mail/starling/internal/base/lazy"
 )
 
 // An IDField is one pair of the ID command (RFC 2971 §3.1).
@@ -77,7 +78,7 @@ const maxLanguages = 64
 func (d *Decoder) Language() (ranges []string, err error) {
 	for d.more() {
 		r := d.astring()
-		if !languageRange.MatchString(r) {
+		if !languageRange().MatchString(r) {
 			d.syntax("not a language range")
 		}
 		d.needRoom(len(ranges), maxLanguages, "languages")
@@ -88,7 +89,7 @@ func (d *Decoder) Language() (ranges []string, err error) {
 
 // languageRange is the form of a language range: subtags of up to eight letters and digits, or "*",
 // with "-" between them (RFC 4647 §2).
-var languageRange = regexp.MustCompile(`^(\*|[A-Za-z]{1,8})(-(\*|[A-Za-z0-9]{1,8}))*$`)
+var languageRange = lazy.Regexp(`^(\*|[A-Za-z]{1,8})(-(\*|[A-Za-z0-9]{1,8}))*$`)
 
 // Languages appends a whole LANGUAGE response (RFC 5255 §3.3): the language in use, or the list of
 // all languages.

@@ -2,13 +2,14 @@ package imapwire
 
 import (
 	"math"
-	"regexp"
 	"strconv"
 	"strings"
 	"time"
 	"unicode/utf8"
 
 	"github.com/emersion/go-imap/v2"
+
+	"github.com/starling-mail/starling/internal/base/lazy"
 )
 
 // maxFlags limits a flag list.
@@ -149,13 +150,13 @@ const maxObjectID = 255
 // objectID reads an object identifier (RFC 8474 §7). Upper and lower case are different.
 func (d *Decoder) objectID() string {
 	id := d.astring()
-	if len(id) > maxObjectID || !objectIDForm.MatchString(id) {
+	if len(id) > maxObjectID || !objectIDForm().MatchString(id) {
 		d.syntax("not an object identifier")
 	}
 	return id
 }
 
-var objectIDForm = regexp.MustCompile(`^[A-Za-z0-9_-]+$`)
+var objectIDForm = lazy.Regexp(`^[A-Za-z0-9_-]+$`)
 
 // MailboxID appends a whole OK [MAILBOXID (id)] (RFC 8474 §4.1, §4.2).
 func (e *Encoder) MailboxID(tag, id, text string) {

@@ -35,11 +35,17 @@ func (s *Store) ListBelow(ctx context.Context, account mailbox.AccountID, parent
 	return s.list(ctx, account, boxes, subscriptions, parent)
 }
 
+// The queries of ListLevel.
+var (
+	levelBoxes         = boxQuery + `WHERE m.account = ?1 AND m.name IN (` + levelOf("mailboxes") + `) ORDER BY m.name`
+	levelSubscriptions = levelOf("subscriptions")
+)
+
+func levelOf(table string) string { return records.LevelQuery(table, "?1", "?2", "instr") }
+
 // ListLevel implements optional.NameLister.
 func (s *Store) ListLevel(ctx context.Context, account mailbox.AccountID, parent string) ([]mailstore.Info, error) {
-	level := func(table string) string { return records.LevelQuery(table, "?1", "?2", "instr") }
-	boxes := boxQuery + `WHERE m.account = ?1 AND m.name IN (` + level("mailboxes") + `) ORDER BY m.name`
-	return s.list(ctx, account, boxes, level("subscriptions"), records.LevelPrefix(parent))
+	return s.list(ctx, account, levelBoxes, levelSubscriptions, records.LevelPrefix(parent))
 }
 
 // list joins the results of two queries. Their arguments are the number of the account, and more.

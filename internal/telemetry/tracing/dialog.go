@@ -26,9 +26,9 @@ func mechanismOnly(arguments string) string {
 
 // A verb describes the arguments of a command of POP3, ManageSieve or SMTP.
 type verb struct {
-	shown *regexp.Regexp // matches the arguments that may be shown, with their space; nil: none
-	login bool           // the arguments are credentials
-	sasl  bool           // they begin with a mechanism
+	shown func() *regexp.Regexp // matches the arguments that may be shown, with their space; nil: none
+	login bool                  // the arguments are credentials
+	sasl  bool                  // they begin with a mechanism
 }
 
 // A dialog has the state that the grammars of POP3, ManageSieve and SMTP share. These protocols have
@@ -55,7 +55,7 @@ func (d *dialog) read(l line, verbs map[string]verb) (name, text string) {
 		d.mayEcho = true
 		return "", "[not a known command, hidden]"
 	}
-	if arguments == "" || v.shown != nil && v.shown.MatchString(arguments) {
+	if arguments == "" || v.shown != nil && v.shown().MatchString(arguments) {
 		return name, l.text
 	}
 	d.mayEcho = d.mayEcho || l.loggedIn || !v.login

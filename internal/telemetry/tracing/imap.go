@@ -1,9 +1,10 @@
 package tracing
 
 import (
-	"regexp"
 	"slices"
 	"strings"
+
+	"github.com/starling-mail/starling/internal/base/lazy"
 )
 
 // A secrecy is the class of an IMAP command. It decides about its arguments and its responses.
@@ -52,11 +53,11 @@ var secretResponses = []string{"GENURLAUTH", "URLFETCH", "XAPPLEPUSHSERVICE", "M
 
 var (
 	// imapCommand matches a tag, a name and the rest.
-	imapCommand = regexp.MustCompile(`(?s)^([!-~]+) ((?i:UID )?([A-Za-z][A-Za-z0-9._-]*))( .*)?$`)
+	imapCommand = lazy.Regexp(`(?s)^([!-~]+) ((?i:UID )?([A-Za-z][A-Za-z0-9._-]*))( .*)?$`)
 	// idArguments are the only arguments that are shown before the login (RFC 2971 §4).
-	idArguments = regexp.MustCompile(`^(?i: NIL| \((("([^"\\]|\\.)*"|NIL) ?)*\))$`)
+	idArguments = lazy.Regexp(`^(?i: NIL| \((("([^"\\]|\\.)*"|NIL) ?)*\))$`)
 	// responseCode matches the name of a response code at the start of a text.
-	responseCode = regexp.MustCompile(`^\[[A-Za-z-]+[] ]`)
+	responseCode = lazy.Regexp(`^\[[A-Za-z-]+[] ]`)
 )
 
 // imapGrammar is the grammar of IMAP (RFC 9051 §9).
@@ -115,7 +116,7 @@ func (g *imapGrammar) firstLine(l line) string {
 		g.class = harmless
 		return l.text
 	}
-	parts := imapCommand.FindStringSubmatch(l.text)
+	parts := imapCommand().FindStringSubmatch(l.text)
 	if parts == nil {
 		return notCommand
 	}
@@ -140,7 +141,7 @@ func (g *imapGrammar) firstLine(l line) string {
 	case class == sasl:
 		return start + mechanismOnly(arguments)
 	case l.loggedIn:
-	case name == "ID" && idArguments.MatchString(arguments):
+	case name == "ID" && idArguments().MatchString(arguments):
 	case g.showsArguments():
 		g.class = unspecified // a login may follow without a line end
 	}
@@ -193,7 +194,7 @@ func (g *imapGrammar) response(l line) verdict {
 
 // quotedString matches each quoted string of a response, also one that is cut off. The first group
 // has the name of an item whose value is text of a message (RFC 9051 §7.5.2, RFC 8970).
-var quotedString = regexp.MustCompile(`(?i)((?:(?:BODY|BINARY)\[[^]]*\](?:<[0-9]+>)?|RFC822(?:\.[A-Z]+)?|PREVIEW|FUZZY) )?` +
+var quotedString = lazy.Regexp(`(?i)((?:(?:BODY|BINARY)\[[^]]*\](?:<[0-9]+>)?|RFC822(?:\.[A-Z]+)?|PREVIEW|FUZZY) )?` +
 	`"((?:[^"\\]|\\.)*)"?`)
 
 // dataResponse returns the verdict for a response without secrets. Servers may send short parts of
@@ -202,7 +203,7 @@ func dataResponse(l line) verdict {
 	v := withLiteral(l, l.text, false)
 	var brief strings.Builder
 	copied := 0
-	for _, match := range quotedString.FindAllStringSubmatchIndex(l.text, -1) {
+	for _, match := range quotedString().FindAllStringSubmatchIndex(l.text, -1) {
 		itemEnd, size := match[3], match[5]-match[4]
 		if itemEnd >= 0 && size > 0 {
 			brief.WriteString(l.text[copied:itemEnd] + sizeText(int64(size)))
@@ -224,7 +225,7 @@ func (g *imapGrammar) status(l line, tag, status, text string) string {
 	quotesLogin := g.toServer && upper(status) == "BAD" && mayBeLogin
 	if refused && g.errorsMayEcho(l.loggedIn) || quotesLogin {
 		shown = tag + " " + status + " "
-		code := responseCode.FindString(text)
+		code := responseCode().FindString(text)
 		if code != "" {
 			shown += code[:len(code)-1] + "] "
 		}

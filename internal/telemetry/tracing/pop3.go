@@ -1,14 +1,15 @@
 package tracing
 
 import (
-	"regexp"
 	"strings"
+
+	"github.com/starling-mail/starling/internal/base/lazy"
 )
 
 var (
-	numbers = regexp.MustCompile(`^( [0-9]+){1,2}$`)
+	numbers = lazy.Regexp(`^( [0-9]+){1,2}$`)
 	// listedMessage matches a line of the answers to LIST and UIDL.
-	listedMessage = regexp.MustCompile(`^[0-9]+ [!-~]+$`)
+	listedMessage = lazy.Regexp(`^[0-9]+ [!-~]+$`)
 )
 
 var pop3Verbs = map[string]verb{
@@ -47,7 +48,7 @@ func (g *pop3Grammar) response(l line) verdict {
 	case status == "+":
 		g.challenged = true
 		return verdict{text: "+ " + hidden}
-	case listedMessage.MatchString(l.text), g.wantsCapabilities && !strings.Contains(l.text, ":"):
+	case listedMessage().MatchString(l.text), g.wantsCapabilities && !strings.Contains(l.text, ":"):
 		g.inList = true // a message would begin with a header field
 	default:
 		return verdict{isData: true, next: inMessage, secret: !l.loggedIn}

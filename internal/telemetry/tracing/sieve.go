@@ -1,20 +1,21 @@
 package tracing
 
 import (
-	"regexp"
 	"strings"
+
+	"github.com/starling-mail/starling/internal/base/lazy"
 )
 
 const sieveString = `("([^"\\\r]|\\.)*"|\{[0-9]+\+?\})`
 
 var (
-	oneName  = regexp.MustCompile(`^ ` + sieveString + `( [0-9]+)?$`)
-	twoNames = regexp.MustCompile(`^( ` + sieveString + `){1,2}$`)
+	oneName  = lazy.Regexp(`^ ` + sieveString + `( [0-9]+)?$`)
+	twoNames = lazy.Regexp(`^( ` + sieveString + `){1,2}$`)
 	// A script is shown only as a literal, by its size.
-	namedScript = regexp.MustCompile(`^( ` + sieveString + `)?( \{[0-9]+\+?\})?$`)
-	onlyLiteral = regexp.MustCompile(`^( \{[0-9]+\+?\})?$`)
+	namedScript = lazy.Regexp(`^( ` + sieveString + `)?( \{[0-9]+\+?\})?$`)
+	onlyLiteral = lazy.Regexp(`^( \{[0-9]+\+?\})?$`)
 	// sieveCapability matches a line of the greeting, or of the answer to CAPABILITY.
-	sieveCapability = regexp.MustCompile(`^"(?i:IMPLEMENTATION|SASL|SIEVE|STARTTLS|MAXREDIRECTS|NOTIFY|LANGUAGE|` +
+	sieveCapability = lazy.Regexp(`^"(?i:IMPLEMENTATION|SASL|SIEVE|STARTTLS|MAXREDIRECTS|NOTIFY|LANGUAGE|` +
 		`OWNER|VERSION|UNAUTHENTICATE|XCLIENT|EXTLISTS)"`)
 )
 
@@ -36,7 +37,7 @@ type sieveGrammar struct {
 
 func (g *sieveGrammar) command(l line) verdict {
 	if l.continued {
-		g.hideCommand = g.hideCommand || !onlyLiteral.MatchString(l.text)
+		g.hideCommand = g.hideCommand || !onlyLiteral().MatchString(l.text)
 		return continuation(l, g.hideCommand)
 	}
 	name, text := g.read(l, sieveVerbs)
@@ -63,7 +64,7 @@ func (g *sieveGrammar) response(l line) verdict {
 		text = g.refusal(l, status)
 	default:
 		isStatus = false
-		if (g.authenticating || !l.loggedIn) && !sieveCapability.MatchString(l.text) {
+		if (g.authenticating || !l.loggedIn) && !sieveCapability().MatchString(l.text) {
 			g.challenged = g.authenticating
 			text = hidden
 		}

@@ -1,19 +1,20 @@
 package tracing
 
 import (
-	"regexp"
 	"strconv"
 	"strings"
+
+	"github.com/starling-mail/starling/internal/base/lazy"
 )
 
 var (
-	hostName = regexp.MustCompile(`^ [!-~]+( via=[!-~]+)?$`)
-	envelope = regexp.MustCompile(`^ (?i:FROM|TO):[^\r]*$`)
-	chunk    = regexp.MustCompile(`^ ([0-9]{1,18})(?i: LAST)?$`)
+	hostName = lazy.Regexp(`^ [!-~]+( via=[!-~]+)?$`)
+	envelope = lazy.Regexp(`^ (?i:FROM|TO):[^\r]*$`)
+	chunk    = lazy.Regexp(`^ ([0-9]{1,18})(?i: LAST)?$`)
 	// clientAttributes are the attributes of XCLIENT that describe a client.
-	clientAttributes = regexp.MustCompile(`^( (?i:ADDR|PORT|NAME|HELO|LOGIN|PROTO)=[!-~]*)+$`)
+	clientAttributes = lazy.Regexp(`^( (?i:ADDR|PORT|NAME|HELO|LOGIN|PROTO)=[!-~]*)+$`)
 	// replyCode matches a reply's code, and its enhanced status code (RFC 3463).
-	replyCode = regexp.MustCompile(`^[0-9]{3}([ -][245]\.[0-9]+\.[0-9]+)?`)
+	replyCode = lazy.Regexp(`^[0-9]{3}([ -][245]\.[0-9]+\.[0-9]+)?`)
 )
 
 var smtpVerbs = map[string]verb{
@@ -43,7 +44,7 @@ func (g *smtpGrammar) command(l line) verdict {
 	if name != "BDAT" {
 		return v
 	}
-	size := chunk.FindStringSubmatch(l.text[len(name):])
+	size := chunk().FindStringSubmatch(l.text[len(name):])
 	if size != nil {
 		v.next, v.secret = inChunk, g.needsLogin && !l.loggedIn
 		v.size, _ = strconv.ParseInt(size[1], 10, 64) // 18 digits fit
@@ -52,7 +53,7 @@ func (g *smtpGrammar) command(l line) verdict {
 }
 
 func (g *smtpGrammar) response(l line) verdict {
-	code := replyCode.FindString(l.text)
+	code := replyCode().FindString(l.text)
 	switch {
 	case code == "":
 		return verdict{text: hidden}

@@ -4,9 +4,10 @@ import (
 	"bytes"
 	"cmp"
 	"fmt"
-	"regexp"
 	"strconv"
 	"strings"
+
+	"github.com/starling-mail/starling/internal/base/lazy"
 )
 
 const (
@@ -187,7 +188,7 @@ func (s *stream) readLine(p []byte) []byte {
 		shown.brief = prefix + v.brief
 	}
 	s.tap.emit(shown)
-	if s.kind == Command && !l.loggedIn && proxyHeader.MatchString(l.text) {
+	if s.kind == Command && !l.loggedIn && proxyHeader().MatchString(l.text) {
 		const text = "this is a PROXY header, but the listener's proxy_from does not have the address"
 		s.tap.emit(Line{Kind: Event, Text: text})
 	}
@@ -300,7 +301,7 @@ func (s *stream) showContent(l line) {
 func (s *stream) showsData() bool { return !s.secret && (s.public || s.tap.wantsContent()) }
 
 // proxyHeader matches version 1 of the PROXY protocol, or the second line of version 2.
-var proxyHeader = regexp.MustCompile(`^(PROXY (TCP4 |TCP6 |UNKNOWN)|\x00$)`)
+var proxyHeader = lazy.Regexp(`^(PROXY (TCP4 |TCP6 |UNKNOWN)|\x00$)`)
 
 // withLength returns the text of a line, and says how much of it is missing.
 func withLength(l line) string {

@@ -5,10 +5,10 @@ import (
 	"errors"
 	"fmt"
 	"io"
-	"regexp"
 	"slices"
 	"strings"
 
+	"github.com/starling-mail/starling/internal/base/lazy"
 	"github.com/starling-mail/starling/internal/transfer/table"
 )
 
@@ -62,7 +62,7 @@ func hasUserAboveHeader(list *table.List) bool {
 	if !hasRows || list.Lines == nil {
 		return !hasRows
 	}
-	return slices.ContainsFunc(list.Lines[:list.HeaderLine()-1], beginsWithAddress.MatchString)
+	return slices.ContainsFunc(list.Lines[:list.HeaderLine()-1], beginsWithAddress().MatchString)
 }
 
 // hasTitle reports whether a line above the headings has several words, unlike the name of a user.
@@ -71,7 +71,7 @@ func hasTitle(list *table.List) bool {
 	return list.Lines != nil && slices.ContainsFunc(list.Lines[:list.HeaderLine()-1], isTitle)
 }
 
-var beginsWithAddress = regexp.MustCompile(`^\s*"?[^\s"#;,@]+@[^\s";,]+"?\s*[;,\t]`)
+var beginsWithAddress = lazy.Regexp(`^\s*"?[^\s"#;,@]+@[^\s";,]+"?\s*[;,\t]`)
 
 // A userList is the state of ReadUsers.
 type userList struct {

@@ -4,9 +4,9 @@ import (
 	"encoding/hex"
 	"encoding/json"
 	"fmt"
-	"regexp"
 	"strings"
 
+	"github.com/starling-mail/starling/internal/base/lazy"
 	"github.com/starling-mail/starling/mailbox"
 )
 
@@ -16,11 +16,11 @@ const damagedDetail = "the stored grant is damaged"
 const placeholderPrefix = "damaged-"
 
 // userMember matches the user in the remains of a record.
-var userMember = regexp.MustCompile(`"user":("(?:[^"\\]|\\.)*")`)
+var userMember = lazy.Regexp(`"user":("(?:[^"\\]|\\.)*")`)
 
 // damagedRecord returns the record that stands for an entry that cannot be decoded.
 func damagedRecord(account mailbox.AccountID, value []byte) *record {
-	match := userMember.FindSubmatch(value)
+	match := userMember().FindSubmatch(value)
 	if match != nil {
 		var user string
 		err := json.Unmarshal(match[1], &user)

@@ -6,7 +6,6 @@ import (
 	"fmt"
 	"net/http"
 	"net/url"
-	"regexp"
 	"strings"
 	"sync"
 	"time"
@@ -14,6 +13,7 @@ import (
 	"golang.org/x/oauth2"
 	"golang.org/x/oauth2/clientcredentials"
 
+	"github.com/starling-mail/starling/internal/base/lazy"
 	"github.com/starling-mail/starling/internal/config"
 	"github.com/starling-mail/starling/internal/network/cafile"
 	"github.com/starling-mail/starling/internal/proxy/oauth/oauthprovider"
@@ -126,7 +126,7 @@ func expiryOf(t *oauth2.Token, now time.Time) time.Time {
 }
 
 // expiredGrant matches Microsoft's codes for grants that are too old, or were unused for too long.
-var expiredGrant = regexp.MustCompile(`AADSTS(70008|70043|700082|700084)\b`)
+var expiredGrant = lazy.Regexp(`AADSTS(70008|70043|700082|700084)\b`)
 
 // failureOf judges the error of a request to the provider. In doubt the failure is temporary. The
 // result lacks the secrets, which a provider may repeat.
@@ -148,7 +148,7 @@ func failureOf(err error, secrets ...string) *Failure {
 		f.State, f.pause = Unreachable, refusal.Pause()
 	case f.State == Unreachable, refusal.Status >= http.StatusInternalServerError:
 		f.State, f.Hint = Unreachable, ""
-	case f.State == Revoked && expiredGrant.MatchString(refusal.Description):
+	case f.State == Revoked && expiredGrant().MatchString(refusal.Description):
 		f.State = Expired
 	}
 	return f

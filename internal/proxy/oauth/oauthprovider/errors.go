@@ -6,13 +6,14 @@ import (
 	"errors"
 	"fmt"
 	"net/http"
-	"regexp"
 	"strconv"
 	"strings"
 	"time"
 	"unicode"
 
 	"golang.org/x/oauth2"
+
+	"github.com/starling-mail/starling/internal/base/lazy"
 )
 
 // An Error is a provider's refusal (RFC 6749 §4.1.2.1, §5.2).
@@ -60,7 +61,7 @@ func (e *Error) Throttled() bool {
 	case e.Code == "slow_down", e.Code == "rate_limit_exceeded":
 		return true
 	}
-	return microsoftCode.FindString(e.Description) == "AADSTS50196"
+	return microsoftCode().FindString(e.Description) == "AADSTS50196"
 }
 
 // The pauses after throttling. The provider's Retry-After replaces the default.
@@ -107,7 +108,7 @@ func oneLine(text string) string {
 	return string(line)
 }
 
-var microsoftCode = regexp.MustCompile(`AADSTS\d+`)
+var microsoftCode = lazy.Regexp(`AADSTS\d+`)
 
 // Remedy returns sentences that tell the operator what to do, or "" if the error is unknown.
 func (e *Error) Remedy() string {
@@ -128,7 +129,7 @@ func Remedy(err error) string {
 
 // microsoftRemedy returns the remedy for the AADSTS code in a description, or "".
 func microsoftRemedy(description string) string {
-	switch strings.TrimPrefix(microsoftCode.FindString(description), "AADSTS") {
+	switch strings.TrimPrefix(microsoftCode().FindString(description), "AADSTS") {
 	case "700016":
 		return "Check the client ID and the tenant: both are on the Overview page of the app registration."
 	case "90002", "900023":

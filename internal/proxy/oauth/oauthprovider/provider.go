@@ -12,11 +12,12 @@ import (
 	"net/netip"
 	"net/url"
 	"path"
-	"regexp"
 	"slices"
 	"strings"
 
 	"golang.org/x/oauth2"
+
+	"github.com/starling-mail/starling/internal/base/lazy"
 )
 
 // The values of Settings.Name.
@@ -58,7 +59,7 @@ type Provider struct {
 	secretInHeader bool // the client authenticates by HTTP Basic
 }
 
-var tenantForm = regexp.MustCompile(`^[A-Za-z0-9][A-Za-z0-9.-]*$`)
+var tenantForm = lazy.Regexp(`^[A-Za-z0-9][A-Za-z0-9.-]*$`)
 
 // Check returns the first fault of the settings.
 func (s Settings) Check() error {
@@ -67,7 +68,7 @@ func (s Settings) Check() error {
 		return fmt.Errorf("unknown provider %q; allowed: %s, %s, %s", s.Name, Microsoft, Google, OpenID)
 	case s.Tenant != "" && s.Name != Microsoft:
 		return errors.New("a tenant is only for the provider microsoft")
-	case s.Tenant != "" && !tenantForm.MatchString(s.Tenant):
+	case s.Tenant != "" && !tenantForm().MatchString(s.Tenant):
 		return fmt.Errorf("tenant %q; allowed: the directory (tenant) ID, or a domain such as example.org", s.Tenant)
 	case s.Issuer == "" && s.Name == OpenID:
 		return errors.New("the provider openid needs the URL of its issuer")

@@ -8,7 +8,6 @@ import (
 	"fmt"
 	"net/http"
 	"os"
-	"regexp"
 	"strings"
 	"sync"
 	"time"
@@ -18,6 +17,7 @@ import (
 	"golang.org/x/oauth2/clientcredentials"
 	"golang.org/x/oauth2/jwt"
 
+	"github.com/starling-mail/starling/internal/base/lazy"
 	"github.com/starling-mail/starling/internal/base/textfile"
 	"github.com/starling-mail/starling/internal/proxy/imapclient"
 	"github.com/starling-mail/starling/internal/proxy/oauth/oauthprovider"
@@ -119,7 +119,7 @@ func ReadToken(path string) (string, error) {
 }
 
 // tokenForm matches visible ASCII characters, except those that show JSON or a Markdown code fence.
-var tokenForm = regexp.MustCompile("^[^[:^graph:]\"`{]+$")
+var tokenForm = lazy.Regexp("^[^[:^graph:]\"`{]+$")
 
 // parseToken returns the first line that is not empty. Other text may be secret, and goes to no
 // server.
@@ -129,7 +129,7 @@ func parseToken(text string) (string, error) {
 	switch {
 	case token == "":
 		return "", errors.New("the file is empty")
-	case !tokenForm.MatchString(token):
+	case !tokenForm().MatchString(token):
 		return "", errors.New("the first line is not a token: write the token alone, without spaces or quotes")
 	}
 	return token, nil
