@@ -187,7 +187,8 @@ var classes = []class{{
 }, {
 	kind: NodeMissing, severity: Warning, section: "a-node-is-missing",
 	impact: "Its clients have to connect to other nodes.",
-	remedy: "Start the node, or check its network and its cluster key. If it is retired, remove it from cluster.join and reload.",
+	remedy: "Start the node, or check its network and its cluster key. If it is retired, remove it from cluster.join and reload. " +
+		`A node that is not listed there is reported for an hour, unless it was stopped by "imapd cluster leave".`,
 }, {
 	kind: LinkCut, severity: Warning, section: "a-cluster-link-is-cut",
 	impact: "Clients of each node see changes from the other node with a delay.",
