@@ -5,10 +5,11 @@ import (
 	"fmt"
 	"net/url"
 	"reflect"
-	"regexp"
 	"slices"
 	"strings"
 	"time"
+
+	"github.com/starling-mail/starling/internal/base/lazy"
 )
 
 // An AuthSource finds users outside of the store and verifies their passwords
@@ -32,7 +33,7 @@ type AuthSource struct {
 	// The address of the source, which these kinds require. For LDAP, give one or more URLs such as
 	// `ldaps://ldap.example.org`, separated by spaces; if one fails, the next is used. An `http`
 	// source receives a POST with the JSON fields `user`, `password` and `address`, and must answer
-	// 200 for a correct password and 401 otherwise.
+	// 200 with `{"success": true}` (at most 64 KiB) for a correct password, and 401 or `false` otherwise.
 	URL string `toml:"url" kinds:"ldap http nginx"`
 	// Whether connections to an `ldap://` URL are encrypted with StartTLS.
 	StartTLS bool `toml:"starttls" kinds:"ldap"`
@@ -138,7 +139,7 @@ func (d *decoder) checkAuthSources(c *Config) {
 			d.need(key+".dsn", s.DSN)
 			d.need(key+".query", s.Query)
 			d.checkDomain(key, "query", s.Query, s)
-			if quotedPlaceholder.MatchString(s.Query) {
+			if quotedPlaceholder().MatchString(s.Query) {
 				d.fault(key+".query", "has quotes around a placeholder; "+
 					"allowed: a query such as SELECT password FROM users WHERE email = {user}")
 			}
@@ -261,4 +262,4 @@ func (d *decoder) checkSourceURL(key, address string, s *AuthSource) {
 }
 
 // quotedPlaceholder matches '{user} and Dovecot 2.4's '%{user}, but no password scheme such as '{SHA}.
-var quotedPlaceholder = regexp.MustCompile(`'%?\{(user|local|domain|password|protocol)\}`)
+var quotedPlaceholder = lazy.Regexp(`'%?\{(user|local|domain|password|protocol)\}`)

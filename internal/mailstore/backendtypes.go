@@ -21,7 +21,7 @@ type Interest struct {
 	UnnamedInbox bool
 }
 
-// A Passed is a command for a Passer.
+// A Passed is a command for Backend.Pass.
 type Passed struct {
 	Name      string // in upper case, such as GETACL or "UID X"
 	Arguments []imapwire.Value

@@ -94,7 +94,7 @@ type UpstreamStats struct {
 	// watched mailboxes that this node only polls because too few connections are allowed.
 	Mailboxes, Followed, Crowded int
 	// These are the mailboxes that this node watches, by method. They include mailboxes that are
-	// watched for an AccountWatcher's callers.
+	// watched for the callers of Backend.WatchAccount.
 	ByNotify, ByIdle, ByPolling int
 	// These are the current connections. Working connections serve requests, Idle connections are
 	// unused, and Watching connections wait for changes.

@@ -187,7 +187,8 @@ var classes = []class{{
 }, {
 	kind: NodeMissing, severity: Warning, section: "a-node-is-missing",
 	impact: "Its clients have to connect to other nodes.",
-	remedy: "Start the node, or check its network and its cluster key. If it is retired, remove it from cluster.join and reload.",
+	remedy: "Start the node, or check its network and its cluster key. If it is retired, remove it from cluster.join and reload. " +
+		`A node that is not listed there is reported for an hour, unless it was stopped by "imapd cluster leave".`,
 }, {
 	kind: LinkCut, severity: Warning, section: "a-cluster-link-is-cut",
 	impact: "Clients of each node see changes from the other node with a delay.",
@@ -277,7 +278,7 @@ var classes = []class{{
 }, {
 	kind: SettingsDiffer, severity: Warning, section: "settings-differ-between-nodes",
 	impact: "Depending on the node, logins may fail, or users may get a different backend, different mailbox names or no webhooks.",
-	remedy: "Give all nodes the same settings, and reload them.",
+	remedy: "Give all nodes the same settings, and reload them. Restart them if the reload says so.",
 }, {
 	kind: MoveDelayed, severity: Warning, section: "a-drain-or-a-move-does-not-finish",
 	impact: "The old server goes on serving these users, so it must not be stopped yet.",

@@ -28,6 +28,26 @@ func (s *Store) ListName(ctx context.Context, account mailbox.AccountID, name st
 	return s.list(ctx, account, boxes, subscriptions, name)
 }
 
+// ListBelow implements optional.NameLister.
+func (s *Store) ListBelow(ctx context.Context, account mailbox.AccountID, parent string) ([]mailstore.Info, error) {
+	const boxes = boxQuery + `WHERE m.account = ?1 AND m.name > ?2 || '/' AND m.name < ?2 || '0' ORDER BY m.name`
+	const subscriptions = `SELECT name FROM subscriptions WHERE account = ?1 AND name > ?2 || '/' AND name < ?2 || '0'`
+	return s.list(ctx, account, boxes, subscriptions, parent)
+}
+
+// The queries of ListLevel.
+var (
+	levelBoxes         = boxQuery + `WHERE m.account = ?1 AND m.name IN (` + levelOf("mailboxes") + `) ORDER BY m.name`
+	levelSubscriptions = levelOf("subscriptions")
+)
+
+func levelOf(table string) string { return records.LevelQuery(table, "?1", "?2", "instr") }
+
+// ListLevel implements optional.NameLister.
+func (s *Store) ListLevel(ctx context.Context, account mailbox.AccountID, parent string) ([]mailstore.Info, error) {
+	return s.list(ctx, account, levelBoxes, levelSubscriptions, records.LevelPrefix(parent))
+}
+
 // list joins the results of two queries. Their arguments are the number of the account, and more.
 func (s *Store) list(
 	ctx context.Context, account mailbox.AccountID, boxes, subscriptions string, more ...any,

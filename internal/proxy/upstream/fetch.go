@@ -20,7 +20,7 @@ import (
 // items alone fills maxSet.
 const minSet = 1000
 
-// A fetcher passes the servers' answers to FETCH on to clients. It implements mailstore.Relay.
+// A fetcher passes the servers' answers to FETCH on to clients.
 //
 // Do not enable UTF8=ACCEPT or IMAP4rev2 on its connections. With either extension a server may
 // send UTF-8 in the quoted strings of envelopes. Clients must not get such strings unless they have

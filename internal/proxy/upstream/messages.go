@@ -31,7 +31,7 @@ func fitsCommand(uids imap.UIDSet, size int) bool {
 }
 
 // Page implements mailstore.Messages, but returns only flags. Clients get all other items through
-// the account's mailstore.Relay.
+// the account's mailstore.Backend.
 func (s *Store) Page(
 	ctx context.Context,
 	id mailbox.ID,
@@ -56,7 +56,7 @@ func (s *Store) Page(
 }
 
 // Body implements mailstore.Messages. It always fails, since clients read messages through the
-// account's mailstore.Relay.
+// account's mailstore.Backend.
 func (s *Store) Body(context.Context, mailbox.ID, imap.UID) (mailstore.Body, error) {
 	const text = "messages can only be read from their server, by FETCH"
 	return nil, &mailbox.Error{Kind: mailbox.Cannot, Op: "read message", Text: text}

@@ -12,7 +12,7 @@ import (
 	"github.com/starling-mail/starling/mailbox"
 )
 
-// A searcher searches on the mailbox's server. It implements mailstore.Searcher.
+// A searcher searches on the mailbox's server.
 type searcher struct {
 	find func(ctx context.Context, box mailbox.ID) (readTarget, error)
 }
