@@ -111,6 +111,8 @@ func (c *Conn) StartTLS(ctx context.Context, config *tls.Config, unread int) err
 		return err
 	}
 	c.tls.Store(t)
+	// TLS 1.3 ends with a message of the client. Postfix sends its next command only when that is acknowledged.
+	c.AcknowledgeNow()
 	return nil
 }
 
