@@ -145,7 +145,7 @@ func writeStatus(out io.Writer, s status.Summary, allNotes bool, now time.Time) 
 	writeTraffic(&text, s.Recent)
 	if len(s.Backends) > 0 {
 		text.WriteString("\n")
-		_ = writeTable(&text, s.Backends, "BACKEND\tSTATE\tUSERS\tRESPONSE", backendRow) // a Builder does not fail
+		_ = writeTable(&text, s.Backends, "BACKEND\tSTATE\tIMAP USERS\tRESPONSE", backendRow) // a Builder does not fail
 	}
 	if digest := s.ClientDigest(); digest != "" && !allNotes {
 		fmt.Fprintf(&text, "\n%s. To list them, run \"imapd status --notes\".\n", digest)

@@ -36,7 +36,7 @@ async function endOneClient(page) {
   await page.goto('/connections?user=+an+');
   await row(page, 'Phone').getByRole('button').hover();
   clients.push(await imap(n3, 'ann', 'Watch')); // would take the first row
-  await page.locator('#live.waiting').waitFor();
+  await page.getByText('while you use or select something').waitFor();
   const loaded = page.waitForEvent('load');
   await page.mouse.down();
   await page.mouse.up();

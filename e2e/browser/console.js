@@ -68,7 +68,7 @@ async function administer(browser) {
   const page = await open(browser, administrator);
   await page.getByRole('link', { name: '0 connected clients' }).waitFor();
   await selectHeading(page, 'Nodes');
-  await page.locator('#live.waiting').waitFor();
+  await page.getByText('while you use or select something').waitFor();
   assert.equal(await page.evaluate(() => getSelection().toString()), 'Nodes');
   await page.evaluate(() => getSelection().empty());
   const phone = await logIn(password);

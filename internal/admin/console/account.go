@@ -166,7 +166,7 @@ func (v *visit) appPassword() error {
 	return v.show("secret", "Your new app password", secretPage{
 		User:     v.user.Name,
 		Password: password,
-		Text:     "Enter this password in the mail program of the device. It is shown only now.",
+		Text:     "Enter this password in the mail program of the device. You cannot look it up later.",
 		Back:     "/account",
 		Programs: v.programs(),
 	})

@@ -334,7 +334,7 @@ var actions = map[string]action{
 		question: "Give %s a new password?",
 		button:   "Generate a new password",
 		note: "The old password becomes invalid and all connections that use it end. " +
-			"So do the app passwords that the user has made in the console. The new password is shown once.",
+			"So do the app passwords that the user has made in the console. The next page shows the new password.",
 		details: (*visit).notePassword,
 		show:    (*visit).newPassword,
 	},

@@ -17,9 +17,10 @@ import (
 )
 
 // logs checks that the log has an audit line.
-func (s *site) logs(t *testing.T, by, command, user string) {
+func (s *site) logs(t *testing.T, by, command, user string, more ...string) {
 	t.Helper()
-	want := `"remote":"192.168.1.9","by":"` + by + `","command":"` + command + `","user":"` + user + `","message":"administration"`
+	want := `"remote":"192.168.1.9","by":"` + by + `","command":"` + command + `","user":"` + user + `",`
+	want += strings.Join(append(more, `"message":"administration"`), ",")
 	if !strings.Contains(s.log.String(), want) {
 		t.Errorf("the log has no line with %s:\n%s", want, s.log)
 	}
@@ -67,7 +68,7 @@ func TestAdministrators(t *testing.T) {
 	b.press("End all connections").press("End all connections").sees("Ended: 1 connection.", "Nobody is connected.")
 	s.logs(t, root, "kick", ada)
 
-	b.press("New password").press("Generate a new password").sees("The new password of ada@example.org", "shown only now")
+	b.press("New password").press("Generate a new password").sees("The new password of ada@example.org", "Tell the user this password")
 	password := regexp.MustCompile(`<code>(\w+)</code>`).FindStringSubmatch(b.raw)
 	newBrowser(t, s).logIn(ada, password[1]).has(http.StatusOK).sees("My account")
 	s.logs(t, root, "user passwd", ada)
@@ -130,7 +131,7 @@ func TestDeadLetters(t *testing.T) {
 	b := newBrowser(t, s).logIn(root, rootPassword).get("/events")
 	b.press("Send again").sees("Send dead letter 1 of webhook:crm again?").press("Send again").sees("The server sends 1 event again.", "will be sent again")
 	b.press("Delete all").sees("Delete all dead letters of webhook:crm?", "never").press("Delete").sees("Deleted: 1 event.", "There are no dead letters.")
-	s.logs(t, root, "events dead delete", "")
+	s.logs(t, root, "events dead delete", "", `"group":"webhook:crm"`)
 }
 
 func TestPasswordChange(t *testing.T) {
@@ -171,7 +172,7 @@ func TestPrograms(t *testing.T) {
 func TestDevices(t *testing.T) {
 	s := newSite(t, nil)
 	b := newBrowser(t, s).logIn(ada, adaPassword)
-	b.press("Create a password", "name", "Phone <1>", "protocol", "smtp").sees("Your new app password", "shown only now")
+	b.press("Create a password", "name", "Phone <1>", "protocol", "smtp").sees("Your new app password", "cannot look it up later")
 	password := regexp.MustCompile(`<code>([a-z2-7 ]+)</code>`).FindStringSubmatch(b.raw)
 	if b.get(b.at.String()).find(`<code>.+</code>`) != password[0] {
 		t.Error("the reloaded page has another password")

@@ -82,7 +82,7 @@ func (v *visit) showPassword(user string) error {
 	return v.show("secret", "The new password of "+user, secretPage{
 		User:     user,
 		Password: v.generated(),
-		Text:     "Tell the user this password. It is shown only now. The user can change it on the page “My account”.",
+		Text:     "Tell the user this password now, and log out if others use this browser. The user can change it on the page “My account”.",
 		Back:     userPath(user),
 	})
 }

@@ -61,7 +61,7 @@ func TestServers(t *testing.T) {
 	b.get("/servers?user="+ada).sees("ada@example.org is logged in, or was a moment ago, on pool/a:993").press("Move", "server", "pool/b:993").sees("Move "+ada+" to pool/b:993?").press("Move the user").
 		sees("The user is moved.", "because an administrator has chosen pool/b:993")
 	b.checkForms()
-	s.logs(t, root, "upstream move", ada)
+	s.logs(t, root, "upstream move", ada, `"server":"pool/b:993"`)
 }
 
 // TestEachPageCountsAsItsCommand: the overview has the IMAP users of "imapd status", and the page about

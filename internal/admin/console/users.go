@@ -138,6 +138,11 @@ func (v *visit) sortByStorage(users []admin.User) error {
 // audit logs a command of an administrator, or a change that users make to their own accounts.
 func (v *visit) audit(command, user string, err error) {
 	line := v.o.Log.Info().Str("remote", v.client.address.String()).Str("by", v.user.Name).Str("command", command).Str("user", user)
+	for _, name := range []string{"server", "node", "group", "id"} { // the row of the button
+		if value := v.r.PostFormValue(name); value != "" {
+			line = line.Str(name, value)
+		}
+	}
 	if err != nil {
 		line = line.Bool("failed", true)
 	}

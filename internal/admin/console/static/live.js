@@ -9,6 +9,7 @@ const answerLimit = 12_000;
 const maxAge = 13_000;
 
 let answered = Date.now(); // when the server last sent the page
+let shown = answered; // when it sent the version that the reader sees
 
 function showLocalTimes(root) {
   for (const time of root.querySelectorAll('time')) {
@@ -48,8 +49,24 @@ async function update() {
   const old = document.getElementById('live');
   showLocalTimes(live);
   keepUnfolded(old, live);
-  if (inUse(old, live)) old.classList.add('waiting');
-  else old.replaceWith(live);
+  const isPaused = inUse(old, live);
+  if (!isPaused) {
+    old.replaceWith(live);
+    shown = answered;
+  }
+  showPaused(isPaused);
+}
+
+function setText(id, text) {
+  const element = document.getElementById(id);
+  if (element.textContent !== text) element.textContent = text; // screen readers announce each change
+}
+
+// The note floats above the page, so that it moves no button away from the pointer.
+function showPaused(isPaused) {
+  const since = new Date(shown).toLocaleTimeString();
+  const text = `This page is out of date: it shows the state of ${since} while you use or select something.`;
+  setText('paused', isPaused ? text : '');
 }
 
 async function keepUpdating() {
@@ -69,10 +86,9 @@ async function keepUpdating() {
 }
 
 function showStale(isStale) {
-  const banner = document.getElementById('stale');
   const since = new Date(answered).toLocaleTimeString();
   const text = isStale ? `This page is out of date: no answer from the server since ${since}.` : '';
-  if (banner.textContent !== text) banner.textContent = text; // screen readers announce each change
+  setText('stale', text);
   document.getElementById('live').classList.toggle('stale', isStale);
 }
 
