@@ -44,12 +44,8 @@ func (bc *broadcaster) sendRound(network packetNetwork, random *rand.Rand) bool 
 	frames := bc.queue.take(packetOverhead, roundSize, len(receivers))
 	packets := packetsOf(frames)
 	for _, member := range receivers {
-		datagrams := packets
-		if !member.meta.packets {
-			datagrams = frames
-		}
-		for _, datagram := range datagrams {
-			err := network.SendPacket(member, datagram)
+		for _, packet := range packets {
+			err := network.SendPacket(member, packet)
 			if err != nil {
 				bc.node.log.Debug().Err(err).Str("peer", member.Name).Msg("cannot send broadcasts to a node")
 				break

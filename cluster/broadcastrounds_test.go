@@ -90,21 +90,18 @@ func TestRounds(t *testing.T) {
 			}
 		}
 
-		join("self", meta{packets: true})
+		join("self", meta{})
 		bc.send(changes(1)) // nobody is there to get it
 		synctest.Wait()
-		join("broken", meta{packets: true})
-		join("new", meta{packets: true})
-		join("old", meta{})
+		join("broken", meta{})
+		join("new", meta{})
 
 		bc.send(changes(1))
 		want("new", 1, 1)
-		want("old", 1, 1)
 		bc.send(changes(5))
 		want("new", 0, 0)
 		time.Sleep(n.times.gossip)
 		want("new", 1, 5+1)
-		want("old", 5+1, 5+1)
 		time.Sleep(time.Hour)
 		want("new", 1, 5)
 		want("self", 0, 0)

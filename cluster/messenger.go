@@ -71,7 +71,7 @@ func (s *messenger) run(ctx context.Context) {
 
 	heartbeat := time.NewTicker(s.node.times.heartbeat)
 	defer heartbeat.Stop()
-	pace := pacemaker{mayRest: true}
+	var pace pacemaker
 	wasNeeded := false
 	pingDue := false
 	for ctx.Err() == nil {

@@ -26,15 +26,15 @@ const (
 	interestFlag
 	requestsFlag
 	batchFlag
-	quietFlag
+	quietFlag // always set, for nodes of 0.15.0
 	messagesFlag
-	saysClosedFlag
+	saysClosedFlag // likewise
 	closedFlag
 )
 
-// The second byte of flags, which releases up to 0.7.0 lack.
+// The second byte of flags.
 const (
-	packetsFlag = 1 << iota
+	packetsFlag = 1 << iota // always set, for nodes of 0.15.0
 	listenersFlag
 )
 
@@ -44,22 +44,18 @@ var errMeta = errors.New("a member's metadata are malformed")
 type meta struct {
 	instance uint64 // random for each process, so that a restarted node is recognised as new
 	draining bool
-	// The node is in Close, so it has no clients. Releases up to 0.7.0 never say so, and lack saysClosed.
-	closed, saysClosed bool
+	closed   bool // the node is in Close, so it has no clients
 	// The node understands announcements, and sends other nodes only the events that they listen
 	// to.
 	interest  bool
 	batch     bool          // see Options.Batch
 	requests  bool          // the node accepts requests
-	quiet     bool          // the node tolerates fewer heartbeats on an idle stream, see pacemaker
 	messages  bool          // the node exchanges requests by messages, see messenger
-	packets   bool          // the node reads packets with several broadcasts
 	listeners bool          // see Options.Listeners
 	codecs    []codec.Codec // codecs that the node can read
 	version   string        // version of the program, for people
 	stream    string        // host:port for streams; without a host, the host of the gossip address
-	// Keys that the node accepts, starting with the key in use; empty if the node does not report
-	// them.
+	// Keys that the node accepts, starting with the key in use.
 	keys []Fingerprint
 }
 
@@ -69,7 +65,7 @@ type meta struct {
 func (m *meta) append(dst []byte) []byte {
 	dst = append(dst, metaVersion)
 	dst = binary.BigEndian.AppendUint64(dst, m.instance)
-	flags := flagByte(m.draining, m.interest, m.requests, m.batch, m.quiet, m.messages, m.saysClosed, m.closed)
+	flags := flagByte(m.draining, m.interest, m.requests, m.batch, true, m.messages, true, m.closed)
 	dst = append(dst, flags, byte(len(m.codecs)))
 	for _, c := range m.codecs {
 		dst = append(dst, byte(c))
@@ -80,7 +76,7 @@ func (m *meta) append(dst []byte) []byte {
 	for _, k := range m.keys {
 		dst = append(dst, k[:]...)
 	}
-	return append(dst, flagByte(m.packets, m.listeners))
+	return append(dst, flagByte(true, m.listeners))
 }
 
 // parseMeta decodes metadata and ignores trailing fields of newer versions.
@@ -95,9 +91,7 @@ func parseMeta(b []byte) (meta, error) {
 	m.interest = flags&interestFlag != 0
 	m.requests = flags&requestsFlag != 0
 	m.batch = flags&batchFlag != 0
-	m.quiet = flags&quietFlag != 0
 	m.messages = flags&messagesFlag != 0
-	m.saysClosed = flags&saysClosedFlag != 0
 	m.closed = flags&closedFlag != 0
 	for _, c := range metaField(r, maxCodecs) {
 		m.codecs = append(m.codecs, codec.Codec(c))
@@ -105,15 +99,8 @@ func parseMeta(b []byte) (meta, error) {
 	m.version = string(metaField(r, maxVersion))
 	m.stream = string(metaField(r, maxAddress))
 	const keySize = len(Fingerprint{})
-	var keys []byte
-	if r.Len() > 0 { // older nodes do not send keys
-		keys = metaField(r, maxKeys*keySize)
-	}
-	if r.Len() > 0 {
-		flags = r.Byte()
-		m.packets = flags&packetsFlag != 0
-		m.listeners = flags&listenersFlag != 0
-	}
+	keys := metaField(r, maxKeys*keySize)
+	m.listeners = r.Byte()&listenersFlag != 0
 	if r.Err() != nil || len(keys)%keySize != 0 {
 		return meta{}, errMeta
 	}

@@ -96,8 +96,7 @@ func (a *absences) list(members []Member) []string {
 // mayHaveClients is like list, but returns the nodes that have not said that they have closed.
 func (a *absences) mayHaveClients(members []Member) []string {
 	return a.listIf(members, func(d departure, isSeed bool) bool {
-		hasClosed := d.meta.closed || d.Draining && !d.meta.saysClosed
-		return !hasClosed && (isSeed || d.isRecent())
+		return !d.meta.closed && (isSeed || d.isRecent())
 	})
 }
 

@@ -59,11 +59,10 @@ func TestNodesThatMayHaveClients(t *testing.T) {
 		replaced      bool
 		missing, lost bool
 	}{
-		"killed":               {about: meta{saysClosed: true}, missing: true, lost: true},
-		"closed":               {about: meta{saysClosed: true, closed: true}, missing: true},
-		"lost while draining":  {about: meta{saysClosed: true, draining: true}, missing: true, lost: true},
-		"0.7.0, after a drain": {about: meta{draining: true}, missing: true},
-		"killed and replaced":  {about: meta{saysClosed: true}, replaced: true},
+		"killed":              {about: meta{}, missing: true, lost: true},
+		"closed":              {about: meta{closed: true}, missing: true},
+		"lost while draining": {about: meta{draining: true}, missing: true, lost: true},
+		"killed and replaced": {about: meta{}, replaced: true},
 	} {
 		member, err := parseMember("n2", address, c.about.append(nil))
 		if err != nil {

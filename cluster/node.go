@@ -130,18 +130,15 @@ func (n *Node) Start(ctx context.Context) (err error) {
 	}
 	_, hasMessages := n.network.(messageNetwork)
 	about := &meta{
-		saysClosed: true,
-		instance:   n.instance,
-		interest:   n.o.Interest,
-		batch:      n.o.Batch,
-		requests:   n.o.Answer != nil,
-		quiet:      true,
-		messages:   hasMessages && n.o.Lanes.has(Broadcasts),
-		packets:    true,
-		listeners:  n.o.Listeners,
-		codecs:     []codec.Codec{codec.MessagePack, codec.JSON},
-		version:    n.o.Version,
-		keys:       fingerprints(n.o.Keys),
+		instance:  n.instance,
+		interest:  n.o.Interest,
+		batch:     n.o.Batch,
+		requests:  n.o.Answer != nil,
+		messages:  hasMessages && n.o.Lanes.has(Broadcasts),
+		listeners: n.o.Listeners,
+		codecs:    []codec.Codec{codec.MessagePack, codec.JSON},
+		version:   n.o.Version,
+		keys:      fingerprints(n.o.Keys),
 	}
 	if n.o.Lanes.has(Streams) {
 		about.stream, err = n.network.Listen(ctx)

@@ -8,7 +8,6 @@ const maxSkipped = 3
 // heartbeats are nearly all the traffic of an idle cluster. A stream in use skips none, and so
 // notices a fault as early as possible.
 type pacemaker struct {
-	mayRest bool // the receiver tolerates skipped heartbeats
 	used    bool // events were sent since the last heartbeat
 	started bool // a heartbeat was sent, which has measured the round trip
 	skipped int  // since the last heartbeat
@@ -18,7 +17,7 @@ type pacemaker struct {
 // peer.pending for the argument.
 func (p *pacemaker) skip(pending bool) bool {
 	idle := p.started && !p.used && !pending
-	if p.mayRest && idle && p.skipped < maxSkipped {
+	if idle && p.skipped < maxSkipped {
 		p.skipped++
 		return true
 	}

@@ -6,15 +6,13 @@ func TestPacemaker(t *testing.T) {
 	// In ticks, "." is an idle interval, "u" one with events, and "p" one with something pending.
 	// In want, "x" is a heartbeat.
 	for name, c := range map[string]struct {
-		mayRest     bool
 		ticks, want string
 	}{
-		"idle":       {true, ".........", "x---x---x"},
-		"in use":     {true, "..uu.....", "x-xx---x-"},
-		"pending":    {true, "..pp.....", "x-xx---x-"},
-		"older node": {false, ".....", "xxxxx"},
+		"idle":    {".........", "x---x---x"},
+		"in use":  {"..uu.....", "x-xx---x-"},
+		"pending": {"..pp.....", "x-xx---x-"},
 	} {
-		p := pacemaker{mayRest: c.mayRest}
+		var p pacemaker
 		got := ""
 		for _, tick := range c.ticks {
 			if tick == 'u' {

@@ -217,7 +217,7 @@ func (p *peer) readAnswers(conn net.Conn, r *bufio.Reader) error {
 func (p *peer) send(ctx context.Context, conn net.Conn) error {
 	heartbeat := time.NewTicker(p.node.times.heartbeat)
 	defer heartbeat.Stop()
-	pace := pacemaker{mayRest: p.member.meta.quiet}
+	var pace pacemaker
 	var buf []byte
 	put := func() error {
 		if err := conn.SetWriteDeadline(time.Now().Add(p.node.times.timeout)); err != nil {

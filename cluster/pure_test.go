@@ -157,8 +157,7 @@ func TestBothEndsProveTheKey(t *testing.T) {
 }
 
 func TestMeta(t *testing.T) {
-	m := meta{instance: 1 << 63, draining: true, packets: true, codecs: []codec.Codec{codec.MessagePack, codec.JSON}, version: strings.Repeat("v", maxVersion), stream: strings.Repeat("s", maxAddress)}
-	older := len(m.append(nil)) - 2 // length without keys and further flags, as from older nodes
+	m := meta{instance: 1 << 63, draining: true, codecs: []codec.Codec{codec.MessagePack, codec.JSON}, version: strings.Repeat("v", maxVersion), stream: strings.Repeat("s", maxAddress)}
 	for range maxKeys {
 		m.keys = append(m.keys, NewKey().Fingerprint())
 	}
@@ -172,15 +171,7 @@ func TestMeta(t *testing.T) {
 		}
 	}
 	for n := range len(b) {
-		if got, err := parseMeta(b[:n]); n == older {
-			if err != nil || got.keys != nil || got.stream != m.stream {
-				t.Errorf("an older node: %v, %+v", err, got)
-			}
-		} else if n == len(b)-1 {
-			if err != nil || got.packets || len(got.keys) != maxKeys {
-				t.Errorf("a node that reads no packets: %v, %+v", err, got)
-			}
-		} else if err == nil {
+		if _, err := parseMeta(b[:n]); err == nil {
 			t.Errorf("%d of %d bytes are accepted", n, len(b))
 		}
 	}

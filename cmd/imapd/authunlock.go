@@ -82,6 +82,5 @@ func notUnlockedError(nodes []string) error {
 	if len(nodes) == 0 {
 		return nil
 	}
-	return fmt.Errorf("could not lift the throttle on %s: no answer, or version 0.8.0 or older. "+
-		"There it expires after auth.throttle_window", strings.Join(nodes, ", "))
+	return fmt.Errorf("could not lift the throttle on %s: no answer. There it expires after auth.throttle_window", strings.Join(nodes, ", "))
 }

@@ -120,7 +120,7 @@ func (a *app) importMail(ctx context.Context, user, path string, o transfer.Opti
 
 // warnOfRecord says so if a new route would not lead a user to the imported mail.
 func (a *app) warnOfRecord(name string) {
-	effect, _ := do(a, admin.ExplainMigration{User: name}) // the server of an earlier release cannot tell
+	effect, _ := do(a, admin.ExplainMigration{User: name}) // only for a warning
 	if effect.Backend == "" {
 		return
 	}

@@ -6,7 +6,6 @@ import (
 	"fmt"
 	"io"
 	"slices"
-	"strings"
 	"time"
 
 	"github.com/starling-mail/starling/internal/admin"
@@ -43,9 +42,6 @@ func (a *app) whoUser(name string, check bool) error {
 func formatUserReport(r admin.UserReport, now time.Time) []byte {
 	out := new(bytes.Buffer)
 	writeBackend(out, r)
-	if len(r.Outdated) > 0 {
-		fmt.Fprintf(out, "Note:     nodes of an older version report only clients and failed logins: %s\n", strings.Join(r.Outdated, ", "))
-	}
 
 	fmt.Fprint(out, "\nClients\n")
 	_ = writeClients(out, r.Connections, r.Unanswered, now)

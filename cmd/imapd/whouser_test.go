@@ -15,7 +15,6 @@ func TestUserReportIsText(t *testing.T) {
 	got := string(formatUserReport(admin.UserReport{
 		User:              hostile,
 		Problems:          []string{hostile},
-		Outdated:          []string{"n3"},
 		Backend:           admin.Backend{Upstream: "mail", Address: hostile, Why: []string{hostile}},
 		Connections:       []admin.Connection{{User: hostile, Client: hostile, Mailbox: hostile}},
 		ServerConnections: []admin.ServerConnections{{Limit: &admin.ServerLimit{At: now, Text: hostile}}},

@@ -16,8 +16,7 @@ import (
 // Connections lists and ends the connections of users on all nodes. Names of users are login
 // names, not aliases.
 //
-// Each method also returns the names of the nodes that did not answer, for example because they run
-// an older version.
+// Each method also returns the names of the nodes that did not answer.
 type Connections interface {
 	// Connections reports the selected connections in any order. Only connections with a login are
 	// included.

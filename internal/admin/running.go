@@ -183,7 +183,7 @@ type ClusterKey struct {
 	UsedBy      []string `json:"used_by,omitempty"` // nodes
 	HadBy       []string `json:"had_by,omitempty"`  // nodes that accept the key but use another one
 	MissingOn   []string `json:"missing_on,omitempty"`
-	UnknownOn   []string `json:"unknown_on,omitempty"` // nodes of a version that does not announce its keys
+	UnknownOn   []string `json:"unknown_on,omitempty"` // documented, but always empty
 }
 
 // ListKeys, AddKey, UseKey and RemoveKey call the methods of the running server's Keyring.
@@ -241,7 +241,7 @@ func (o RemoveKey) do(ctx context.Context, s *Service) (None, error) {
 // A Cluster describes a cluster as one node sees it. The node's counters begin at 0 when it starts.
 // In JSON, durations are in nanoseconds.
 type Cluster struct {
-	// The node's settings in [cluster]; empty from 0.9.0 and before.
+	// The node's settings in [cluster].
 	Mode  string   `json:"mode"`
 	Lanes []string `json:"lanes"`
 	Codec string   `json:"codec"`

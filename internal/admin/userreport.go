@@ -38,8 +38,7 @@ type UserReport struct {
 	Refusals          []Refusal           `json:"refusals"`             // the latest first
 	SlowLogins        []SlowLogin         `json:"slow_logins"`          // the latest first
 	Unanswered        []string            `json:"unanswered,omitempty"` // nodes
-	// Outdated are the nodes of an older version, which report only clients and refused logins.
-	Outdated []string `json:"outdated,omitempty"`
+	Outdated          []string            `json:"outdated,omitempty"`   // documented, but always empty
 }
 
 // A Backend is the place of a user's mail.
@@ -268,7 +267,7 @@ func (r *UserReport) countClients() {
 		watched[m.Mailbox] = true
 	}
 	reason := "a watcher is starting, or cannot open the mailbox"
-	if len(r.Unanswered)+len(r.Outdated) > 0 {
+	if len(r.Unanswered) > 0 {
 		reason = "a node that did not report may be watching it"
 	}
 	for name, n := range clients {

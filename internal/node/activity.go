@@ -13,8 +13,7 @@ import (
 // journalWait is short, because the overview must still appear while a node hangs.
 const journalWait = time.Second
 
-// activity implements console.Options.Activity. Nodes of 0.6.0 and before refuse the request, which
-// is no fault for the log.
+// activity implements console.Options.Activity.
 func (s *Server) activity(ctx context.Context, nodes []string) (activity status.Activity) {
 	ctx, cancel := context.WithTimeout(ctx, journalWait)
 	defer cancel()

@@ -46,7 +46,7 @@ func (s *Server) describe() console.Node {
 		Clients:      stats.Authenticated + stats.Selected + stats.Idle,
 		Waiting:      stats.Idle,
 		Certificates: mapped(s.certificateMetrics(), func(c monitor.Certificate) console.Certificate { return console.Certificate(c) }),
-		Status:       &report,
+		Status:       report,
 	}
 	if s.member != nil {
 		for _, p := range s.member.Stats().Peers {

@@ -122,7 +122,7 @@ func (s *Server) EventNames(ctx context.Context, e mailbox.Event) (user, box str
 	if e.UserName != "" {
 		return e.UserName, e.Name, nil
 	}
-	if s.store.Traits(e.Account, nil).OnUpstream() { // from an older node; the backend must not delay a listener
+	if s.store.Traits(e.Account, nil).OnUpstream() { // the backend must not delay a listener
 		user, err = s.hookNames.UserName(ctx, e.Account)
 		return user, e.Name, err
 	}

@@ -2,7 +2,6 @@ package node
 
 import (
 	"context"
-	"errors"
 	"sync"
 	"time"
 
@@ -110,12 +109,21 @@ type placementFinder func(user string) (placement.Record, error)
 
 // placementsInFiles returns the placementFinder of a subcommand without a server.
 func placementsInFiles(c *config.Config) placementFinder {
-	readTable := sync.OnceValues(func() (*placement.Table, error) { return placement.Read(placementsFile(c)) })
-	readDecisions := sync.OnceValues(func() (*director.Decisions, error) { return openDecisions(c) })
+	var table *placement.Table
+	var decisions *director.Decisions
+	read := sync.OnceValue(func() (err error) {
+		table, err = placement.Read(placementsFile(c))
+		if err != nil {
+			return err
+		}
+		decisions, err = openDecisions(c)
+		if err != nil {
+			return err
+		}
+		return decisions.ConvertMigrations(table)
+	})
 	return func(user string) (placement.Record, error) {
-		table, tableErr := readTable()
-		decisions, decisionsErr := readDecisions()
-		if err := errors.Join(tableErr, decisionsErr); err != nil {
+		if err := read(); err != nil {
 			return placement.Record{}, err
 		}
 		return director.FindPlacement(table, decisions, user), nil

@@ -115,7 +115,7 @@ func (s *Server) compareBackends() {
 	i.comparing = false
 }
 
-// hasReplacement reports whether another node replaces this one. Older nodes refuse the question.
+// hasReplacement reports whether another node replaces this one.
 func (s *Server) hasReplacement(own backendUse) bool {
 	ctx, cancel := context.WithTimeout(context.Background(), isolationTimeout)
 	defer cancel()

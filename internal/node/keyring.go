@@ -72,8 +72,6 @@ func describeKeys(members []cluster.Member) []admin.ClusterKey {
 		key := admin.ClusterKey{Fingerprint: f.String(), Here: slices.Contains(own, f)}
 		for _, m := range members {
 			switch {
-			case len(m.Keys) == 0:
-				key.UnknownOn = append(key.UnknownOn, m.Name)
 			case !slices.Contains(m.Keys, f):
 				key.MissingOn = append(key.MissingOn, m.Name)
 			case usesKey(m, f):

@@ -15,12 +15,11 @@ func TestDescribeKeys(t *testing.T) {
 	got := describeKeys([]cluster.Member{
 		{Name: "n1", Keys: []cluster.Fingerprint{b, a}},
 		{Name: "n2", Self: true, Keys: []cluster.Fingerprint{a, c}},
-		{Name: "n3"},
 	})
 	want := []admin.ClusterKey{
-		{Fingerprint: a.String(), Here: true, UsedBy: []string{"n2"}, HadBy: []string{"n1"}, UnknownOn: []string{"n3"}},
-		{Fingerprint: c.String(), Here: true, HadBy: []string{"n2"}, MissingOn: []string{"n1"}, UnknownOn: []string{"n3"}},
-		{Fingerprint: b.String(), UsedBy: []string{"n1"}, MissingOn: []string{"n2"}, UnknownOn: []string{"n3"}},
+		{Fingerprint: a.String(), Here: true, UsedBy: []string{"n2"}, HadBy: []string{"n1"}},
+		{Fingerprint: c.String(), Here: true, HadBy: []string{"n2"}, MissingOn: []string{"n1"}},
+		{Fingerprint: b.String(), UsedBy: []string{"n1"}, MissingOn: []string{"n2"}},
 	}
 	if !reflect.DeepEqual(got, want) {
 		t.Errorf("%+v\nwant\n%+v", got, want)

@@ -47,11 +47,11 @@ func (n *clusterStage) answer(ctx context.Context, from string, request []byte) 
 			return []byte("{}"), nil
 		}
 		return n.loginMemory.Answer(request[1:])
-	case nodemsg.Publishers, nodemsg.Verify, nodemsg.Hint:
+	case nodemsg.Publishers, nodemsg.Verify:
 		if n.upstreams != nil {
 			return n.upstreams.Answer(ctx, from, request)
 		}
-	case nodemsg.Votes, nodemsg.VotesOnTerms, nodemsg.Decisions, nodemsg.Decision, nodemsg.Compare, nodemsg.Changes, nodemsg.Status:
+	case nodemsg.Votes, nodemsg.Decision, nodemsg.Compare, nodemsg.Changes, nodemsg.Status:
 		if n.director != nil {
 			return n.director.Answer(ctx, from, request)
 		}

@@ -119,7 +119,7 @@ func TestAnswers(t *testing.T) {
 	s := runSite(t, `upstream = [{ name = "far", address = "127.0.0.1:1", users = ["ada@example.org"] }]`)
 	_, err := s.clusterStage.answer(ctx, "n2", nil)
 	s.fails(err, "the request is empty")
-	for _, kind := range []byte{nodemsg.Hint, nodemsg.Status} {
+	for _, kind := range []byte{nodemsg.Verify, nodemsg.Status} {
 		_, err := s.clusterStage.answer(ctx, "n2", []byte{kind})
 		if err != nil && strings.Contains(err.Error(), "no backends") {
 			t.Errorf("request %q: %v", kind, err)

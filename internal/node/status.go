@@ -72,7 +72,7 @@ func (s *Server) summarizeStatus(ctx context.Context) (status.Summary, error) {
 	if err != nil {
 		return status.Summary{}, err
 	}
-	return console.Summarize(nodes, unanswered, s.config.Load().TLS.ExpiryWarning), nil
+	return console.Summarize(nodes, unanswered), nil
 }
 
 // checkStatus returns the status of this node, after the probes that are due.

@@ -95,7 +95,7 @@ func (s *Server) successesRequest(peer *peerSuccesses) (request connections.Requ
 func (s *Server) learnFrom(ctx context.Context, node string, peer *peerSuccesses, request connections.Request) {
 	now := time.Now()
 	reply, err := s.connections.AskNode(ctx, node, request)
-	if err != nil { // older nodes refuse connections.ListSuccesses, and those of 0.7.0 also connections.ListRecipients
+	if err != nil {
 		peer.retryAt = now.Add(retrySuccessesAfter)
 		return
 	}
@@ -111,9 +111,6 @@ func (s *Server) learnFrom(ctx context.Context, node string, peer *peerSuccesses
 	recipients := make(map[string]clientstage.Recipient)
 	for name, delivered := range reply.Recipients {
 		recipients[name] = clientstage.Recipient{Delivered: delivered, Server: reply.RecipientServers[name]}
-		if reply.RecipientServers == nil { // a node of 0.8.0
-			s.proxy.LearnDelivery(name)
-		}
 	}
 	s.frontends.Stages.AddRecipients(recipients)
 }

@@ -24,7 +24,7 @@ func (s *Server) udpFaults(unlinked []cluster.Member, stats *cluster.Stats) []st
 	defer cancel()
 	return nodemsg.AskAll(members, func(m cluster.Member) status.UDPFault {
 		request := connections.Request{Action: connections.CountDatagrams, Node: s.member.Peers().Self()}
-		reply, _ := s.connections.AskNode(ctx, m.Name, request) // older nodes refuse, and leave Datagrams nil
+		reply, _ := s.connections.AskNode(ctx, m.Name, request) // an error leaves Datagrams nil
 		return status.UDPFault{
 			Peer:       m.Name,
 			ProbesFail: slices.Contains(stats.WithoutUDP, m.Name),

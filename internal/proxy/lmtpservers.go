@@ -100,10 +100,3 @@ func otherLMTPAddresses(u *config.Upstream, member string) (list []string) {
 	}
 	return list
 }
-
-// LearnDelivery records that a node of an older version has delivered mail to a user.
-func (p *Proxy) LearnDelivery(name string) {
-	if u := p.UpstreamOf(name); u != nil {
-		p.health.LearnDelivery(u.Name, p.normalize(stripDomain(u, name)))
-	}
-}

@@ -29,7 +29,7 @@ const (
 // Activity has the latest changes of mailboxes on all nodes.
 type Activity struct {
 	Changes []Change // the latest first
-	Missing []string // nodes without a journal, such as those of 0.6.0 and before
+	Missing []string // nodes that have sent no journal
 }
 
 // A Change is a change of a user's mailbox, with the clients that were notified of it.

@@ -25,7 +25,7 @@ type Period struct {
 	Latencies
 }
 
-// Work has counts that nodes of 0.6.0 and before do not report.
+// Work has counts besides those of commands.
 type Work struct {
 	Failures   uint64 `json:"failures,omitempty"`   // commands that have failed because of a node or a backend
 	Deliveries uint64 `json:"deliveries,omitempty"` // recipients of LMTP

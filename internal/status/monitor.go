@@ -135,12 +135,3 @@ func (m *Monitor) date(problems []Problem, now time.Time) {
 	}
 	m.since = since
 }
-
-// Outdated returns the report for a node of a version that makes none. The facts are the few that
-// such a node tells.
-func Outdated(f *Facts, version string) Report {
-	problems := check(f, []sample{{time: f.Time}})
-	const text = "Node %s runs the older version %s, which does not report its status."
-	problems = append(problems, newProblem(NodeOutdated, f.Node, text, f.Node, version))
-	return Report{Problems: problems}
-}

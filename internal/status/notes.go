@@ -108,12 +108,10 @@ func (p Problem) hasSameClient(other Problem) bool {
 	return p.namesClient() && p.Kind == other.Kind && p.Subject == other.Subject
 }
 
-// addCount adds further faults of the client to a note. Nodes of 0.6.0 and before send no count.
+// addCount adds further faults of the client to a note.
 func (p *Problem) addCount(n int) {
-	if n > 0 {
-		p.Count += n
-		p.Text = clientText(p.Kind, p.Subject, p.Count)
-	}
+	p.Count += n
+	p.Text = clientText(p.Kind, p.Subject, p.Count)
 }
 
 func clientNote(f ClientFault) Problem {

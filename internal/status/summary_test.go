@@ -60,13 +60,10 @@ func TestUnknownIsNotHealthy(t *testing.T) {
 	if s := Summarize([]Node{well, noted}, nil, noon); !s.Healthy || len(s.Notes) != 1 {
 		t.Errorf("with a note: %+v", s)
 	}
-	old := Node{Name: "n2", Report: Outdated(&Facts{Node: "n2", Store: StoreFacts{Trouble: "full"}}, "0.4.0")}
 	later := Node{Name: "n2", Report: Report{Problems: []Problem{{Kind: "new", Severity: "grave", Text: "Something new."}}}}
 	for want, s := range map[string]Summary{
-		"Node n2 does not answer.":             Summarize([]Node{well}, []string{"n2"}, noon),
-		"Node n2 runs the older version 0.4.0": Summarize([]Node{well, old}, nil, noon),
-		"disk of the mail store is full":       Summarize([]Node{well, old}, nil, noon),
-		"Something new.":                       Summarize([]Node{well, later}, nil, noon),
+		"Node n2 does not answer.": Summarize([]Node{well}, []string{"n2"}, noon),
+		"Something new.":           Summarize([]Node{well, later}, nil, noon),
 	} {
 		if s.Healthy || !strings.Contains(fmt.Sprint(s.Problems), want) {
 			t.Errorf("want %q: %+v", want, s.Problems)

@@ -57,7 +57,6 @@ type Row struct {
 	Flags    mailbox.Flags
 	Received time.Time
 	Size     int64
-	// Sum identifies the bytes of the message, like Item.Sum. It is empty if a running server of an
-	// earlier version does not send it.
+	// Sum identifies the bytes of the message, like Item.Sum.
 	Sum string `json:",omitempty"`
 }

@@ -100,18 +100,3 @@ func TestWhoExplainsLateMail(t *testing.T) {
 		return strings.Contains(strings.Join(r.Problems, "\n"), "unreachable")
 	})
 }
-
-// TestWhoBesideRelease: a node of 0.4.0, which has no user report, reports its clients, and is named.
-func TestWhoBesideRelease(t *testing.T) {
-	t.Parallel()
-	released := e2e.BuildRelease(t, "ac222cb2")
-	d := e2e.StartDovecot(t, dovecot.Config{NoSync: true}, "ada")
-	p := e2e.FolderPlan(t, 2, d.IMAP, nil, nil)
-	p.Spots[1].Binary = released
-	nodes := p.Start(t)
-	e2e.RawSession(t, nodes[1].IMAP, e2e.User, "SELECT INBOX")
-	r := awaitReport(t, nodes[0], "the client is found", func(r admin.UserReport) bool { return len(r.Connections) == 1 })
-	if !slices.Equal(r.Outdated, []string{r.Connections[0].Node}) || len(r.Mailboxes) != 1 || r.Mailboxes[0].Method != admin.NotWatched {
-		t.Errorf("%+v", r)
-	}
-}

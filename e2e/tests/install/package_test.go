@@ -53,7 +53,7 @@ func TestPackages(t *testing.T) {
 
 // releasedPackage builds the Debian package of the latest release, and returns its path.
 func releasedPackage(t *testing.T) string {
-	commit := e2e.Releases[len(e2e.Releases)-1]
+	commit := e2e.PreviousRelease
 	program := e2e.BuildRelease(t, commit)
 	source := e2e.ReleasedSource(t, commit)
 	folder := t.TempDir()

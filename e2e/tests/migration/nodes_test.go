@@ -62,11 +62,3 @@ func TestMigrateNodes(t *testing.T) {
 	ada.nodes = append(ada.nodes, late)
 	ada.verify(t)
 }
-
-func TestMigrateRefusesReleasedNode(t *testing.T) {
-	e2e.SkipIfShort(t)
-	l := startDefaultLab(t, 1, userNames(1), nil)
-	l.addNode(t, e2e.BuildRelease(t, "d2fe9bb7"), nil)
-	e2e.AwaitStreams(t, l.nodes[0], 1)
-	l.wantRefusal(t, "upgrade it", "local", e2e.User)
-}

@@ -190,13 +190,13 @@ listen = %q
 	})
 }
 
-// directorUpgrade replaces nodes of the first version with a director, one after another.
+// directorUpgrade replaces nodes of the previous release, one after another.
 func directorUpgrade(t *testing.T) {
 	e2e.SkipIfShort(t)
 	t.Parallel()
 	l := newPoolLab(t, "", 3, e2e.LoopbackSpots(t, 3))
 	for i := 1; i < len(l.plan.Spots); i++ {
-		l.plan.Spots[i].Binary = e2e.BuildRelease(t, "1b9258a0")
+		l.plan.Spots[i].Binary = e2e.BuildRelease(t, e2e.PreviousRelease)
 	}
 	l.balanced, l.nodes = true, l.plan.Start(t)
 	l.work("%s@example.org")

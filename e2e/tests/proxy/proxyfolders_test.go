@@ -105,21 +105,11 @@ func TestProxyHints(t *testing.T) {
 // TestProxyFoldersBesideRelease: a node of a release and a new one watch folders for each other.
 func TestProxyFoldersBesideRelease(t *testing.T) {
 	t.Parallel()
-	t.Run("latest", func(t *testing.T) {
-		testFoldersBeside(t, e2e.Releases[len(e2e.Releases)-1])
-	})
-	t.Run("old election", func(t *testing.T) {
-		e2e.SkipIfShort(t)
-		testFoldersBeside(t, e2e.LastWithOldElection)
-	})
-}
-
-func testFoldersBeside(t *testing.T, release string) {
 	d := e2e.StartDovecot(t, dovecot.Config{Services: true, NoSync: true}, "ada")
 	p := e2e.FolderPlan(t, 2, d.IMAP, map[string]any{"lmtp": d.LMTP}, map[string]any{"poll_min": "1h", "poll_max": "1h"})
 	lmtp := e2e.FreeOn(t, 1)
 	p.Spots[0].Settings = node.Settings{"listen": {"lmtp": lmtp}}
-	p.Spots[1].Binary = e2e.BuildRelease(t, release)
+	p.Spots[1].Binary = e2e.BuildRelease(t, e2e.PreviousRelease)
 	nodes := p.Start(t)
 	direct := e2e.RawSession(t, d.IMAP, "ada")
 	folders := []string{"INBOX", "INBOX"}

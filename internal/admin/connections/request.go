@@ -49,7 +49,7 @@ type Request struct {
 	Within    time.Duration     `json:"within,omitempty"`
 	// AfterFailure means that a delivery has failed at the node that asks for the recipients.
 	AfterFailure bool `json:"after_failure,omitempty"`
-	// Planned lets running work finish, for EndConnections. Nodes before 0.10.0 ignore it.
+	// Planned lets running work finish, for EndConnections.
 	Planned bool `json:"planned,omitempty"`
 	// MaxDead limits the dead letters of ListEvents, and Change is for ChangeEvents.
 	MaxDead int               `json:"max_dead,omitempty"`
@@ -81,7 +81,7 @@ type Reply struct {
 }
 
 // A UserState is one node's part of an admin.UserReport. Clients and failed logins have requests of
-// their own, which nodes of older versions answer too.
+// their own.
 type UserState struct {
 	ServerConnections []admin.ServerConnections `json:"server_connections,omitempty"`
 	Mailboxes         []admin.WatchedMailbox    `json:"mailboxes,omitempty"`

@@ -54,7 +54,9 @@ func (r *Reporter) ReportUser(ctx context.Context, user string, aliases []string
 	report.Backend.Address = cmp.Or(report.Backend.Address, server)
 	report.Backend.Problems = append(report.Backend.Problems, userProblems(summary.Problems, account, report.Backend)...)
 	report.Refusals = append(report.Refusals, failedLogins...)
-	report.Outdated = slices.DeleteFunc(withoutState, func(node string) bool { return slices.Contains(report.Unanswered, node) })
+	report.Unanswered = append(report.Unanswered, withoutState...)
+	slices.Sort(report.Unanswered)
+	report.Unanswered = slices.Compact(report.Unanswered)
 	return report, err
 }
 

@@ -17,11 +17,11 @@ type Node struct {
 	Clients int64  `json:"clients"`           // IMAP connections with a login
 	Waiting int64  `json:"waiting"`           // those of them that wait for mail (IDLE)
 
-	Peers        []Peer         `json:"peers,omitempty"` // the other nodes, as this node sees them
-	Commands     []Command      `json:"commands,omitempty"`
-	Slow         []SlowCommand  `json:"slow,omitempty"`
-	Certificates []Certificate  `json:"certificates,omitempty"`
-	Status       *status.Report `json:"status,omitempty"` // nil from nodes of 0.4.0 and before
+	Peers        []Peer        `json:"peers,omitempty"` // the other nodes, as this node sees them
+	Commands     []Command     `json:"commands,omitempty"`
+	Slow         []SlowCommand `json:"slow,omitempty"`
+	Certificates []Certificate `json:"certificates,omitempty"`
+	Status       status.Report `json:"status"`
 }
 
 // askNodes returns the nodes that answer, and the names of all others.
@@ -46,14 +46,14 @@ type Peer struct {
 	Connected bool          `json:"connected"`      // the streams in both directions are open
 	RoundTrip time.Duration `json:"round_trip"`     // of the last heartbeat on the stream to the peer; 0: none yet
 	Queued    int           `json:"queued"`         // events that wait to be sent
-	Sent      uint64        `json:"sent,omitempty"` // events since the node's start; nodes of 0.6.0 and before do not tell it
+	Sent      uint64        `json:"sent,omitempty"` // events since the node's start
 }
 
 // A Command has the durations of one IMAP command since the start of the node.
 type Command struct {
 	Name  string           `json:"name"`
 	Times latency.Snapshot `json:"times"`
-	// Errors counts those that got NO or BAD. Nodes of 0.4.0 and before do not tell it.
+	// Errors counts those that got NO or BAD.
 	Errors uint64 `json:"errors,omitempty"`
 }
 
@@ -71,7 +71,7 @@ type SlowCommand struct {
 type Certificate struct {
 	File  string    `json:"file"`
 	Until time.Time `json:"until"` // the end of its validity
-	// Warning is how long before the end the warnings begin. Older nodes do not tell it.
+	// Warning is how long before the end the warnings begin.
 	Warning time.Duration `json:"warning"`
 }
 

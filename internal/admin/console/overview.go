@@ -24,29 +24,13 @@ type overviewPage struct {
 }
 
 // Summarize returns the status of all nodes. unanswered are the names of further nodes that did not
-// answer. expiryWarning is Options.ExpiryWarning.
-func Summarize(nodes []Node, unanswered []string, expiryWarning time.Duration) status.Summary {
-	now := time.Now()
+// answer.
+func Summarize(nodes []Node, unanswered []string) status.Summary {
 	list := make([]status.Node, len(nodes))
 	for i, n := range nodes {
-		list[i] = status.Node{Name: n.Name, Version: n.Version, Clients: n.Clients}
-		if n.Status != nil {
-			list[i].Report = *n.Status
-		} else {
-			list[i].Report = status.Outdated(n.facts(now, expiryWarning), n.Version)
-		}
+		list[i] = status.Node{Name: n.Name, Version: n.Version, Clients: n.Clients, Report: n.Status}
 	}
-	return status.Summarize(list, unanswered, now)
-}
-
-// facts returns the little that is known of a node that is too old to send a Status.
-func (n *Node) facts(now time.Time, expiryWarning time.Duration) *status.Facts {
-	f := &status.Facts{Time: now, Node: n.Name, NotReady: n.State}
-	f.Store.Trouble = n.Trouble
-	for _, c := range n.Certificates {
-		f.Certificates = append(f.Certificates, c.facts(expiryWarning))
-	}
-	return f
+	return status.Summarize(list, unanswered, time.Now())
 }
 
 func (v *visit) overview() error {
@@ -55,7 +39,7 @@ func (v *visit) overview() error {
 		return err
 	}
 	page := overviewPage{
-		Status:  Summarize(nodes, unanswered, v.o.ExpiryWarning),
+		Status:  Summarize(nodes, unanswered),
 		Nodes:   nodes,
 		Silent:  unanswered,
 		Lacking: v.withMissing(unanswered),

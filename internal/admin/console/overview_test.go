@@ -17,7 +17,7 @@ func overviewOf(t *testing.T, f status.Facts) *browser {
 	report := new(status.Monitor).Update(&f)
 	s := newSite(t, func(o *Options) {
 		o.Nodes = func(context.Context) ([]Node, []string, error) {
-			return []Node{{Name: "n1", Clients: f.Clients, Status: &report}}, nil, nil
+			return []Node{{Name: "n1", Clients: f.Clients, Status: report}}, nil, nil
 		}
 	})
 	return newBrowser(t, s).logIn(root, rootPassword).get("/")
@@ -52,7 +52,7 @@ func TestOverviewShowsTheClusterAtWork(t *testing.T) {
 	s := newSite(t, func(o *Options) {
 		o.Nodes = func(context.Context) ([]Node, []string, error) {
 			toN2 := Peer{Name: "n2", Connected: true, RoundTrip: time.Millisecond, Sent: 4321}
-			return []Node{{Name: "n1", Status: &report, Peers: []Peer{toN2}}, {Name: "n2", Status: &status.Report{}}}, nil, nil
+			return []Node{{Name: "n1", Status: report, Peers: []Peer{toN2}}, {Name: "n2", Status: status.Report{}}}, nil, nil
 		}
 		o.Activity = func(_ context.Context, nodes []string) status.Activity {
 			return status.Activity{Missing: nodes[1:], Changes: []status.Change{
@@ -65,5 +65,5 @@ func TestOverviewShowsTheClusterAtWork(t *testing.T) {
 	newBrowser(t, s).logIn(root, rootPassword).get("/").sees(
 		"0.02 deliveries/s", "1.5 events/s", "1,234 notifications/s", "4,321 0.50 ms",
 		"<b>ada Delivery on n1 2 clients notified on n2 and n3 4.00 ms",
-		"bob Flags changed on n1 no client notified", "cat Other change 1 client notified on n3", "older version or no answer: n2.")
+		"bob Flags changed on n1 no client notified", "cat Other change 1 client notified on n3", "because of no answer: n2.")
 }

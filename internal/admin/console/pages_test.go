@@ -19,8 +19,8 @@ func TestPages(t *testing.T) {
 	s.deliver(t, ada, "From: \"<i>Bob</i>\" <bob@example.com>\nSubject: <script>alert(1)</script>\nMessage-ID: <1@example.com>\n\nText.\n")
 	b := newBrowser(t, s).logIn(root, rootPassword)
 	for path, want := range map[string][]string{
-		"/": {"Node n3 does not answer.", "Node n2 is not accepting new clients: draining.", "The certificate /etc/tls.crt expires in 10 days.",
-			"Node n2 runs the older version 1.2.2", "3 connected clients", "2 users", "0.45 ms", "no stream"},
+		"/": {"Node n3 does not answer.",
+			"3 connected clients", "2 users", "0.45 ms", "no stream"},
 		"/users":                             {"2 users", ada, root, "administrator"},
 		"/users?search=lovelace":             {"1 user", ada},
 		"/users?search=nobody":               {"No name has “ nobody ” in it."},

@@ -20,7 +20,7 @@ func (v *visit) withScripts(f func(*sievescripts.Dir) error) bool {
 		}
 	}
 	nodes, _, err := v.o.Nodes(v.r.Context())
-	return err == nil && !slices.ContainsFunc(nodes, func(n Node) bool { return n.Status != nil && n.Status.Sieve })
+	return err == nil && !slices.ContainsFunc(nodes, func(n Node) bool { return n.Status.Sieve })
 }
 
 // releaseNames calls release, which takes names from a user, and sets their scripts aside. It returns a

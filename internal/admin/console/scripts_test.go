@@ -65,7 +65,7 @@ func TestScriptsFollowUser(t *testing.T) {
 func TestScriptsOutOfReach(t *testing.T) {
 	b := addBob(t, func(o *Options) {
 		o.Nodes = func(context.Context) ([]Node, []string, error) {
-			return []Node{{Name: "n1"}, {Name: "n2", Status: &status.Report{Sieve: true}}}, nil, nil
+			return []Node{{Name: "n1"}, {Name: "n2", Status: status.Report{Sieve: true}}}, nil, nil
 		}
 	})
 	const refusal = "may still have the Sieve scripts"

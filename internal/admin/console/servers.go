@@ -42,7 +42,7 @@ func (v *visit) servers() error {
 	})
 	asks.Go(func() error {
 		nodes, unanswered, err := v.o.Nodes(v.r.Context())
-		summary = Summarize(nodes, unanswered, v.o.ExpiryWarning)
+		summary = Summarize(nodes, unanswered)
 		return err
 	})
 	if page.Search != "" && !v.live {

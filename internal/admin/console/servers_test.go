@@ -71,7 +71,7 @@ func TestEachPageCountsAsItsCommand(t *testing.T) {
 	s := newSite(t, func(o *Options) {
 		o.Admin.Director = &fakePool{servers: []admin.UpstreamServer{{Upstream: "pool", Address: "a:993", State: "up", Users: 4}}}
 		o.Nodes = func(context.Context) ([]Node, []string, error) {
-			return []Node{{Name: "n1", Status: &report}, {Name: "n2", Status: &report}}, nil, nil
+			return []Node{{Name: "n1", Status: report}, {Name: "n2", Status: report}}, nil, nil
 		}
 	})
 	b := newBrowser(t, s).logIn(root, rootPassword)
@@ -99,7 +99,7 @@ func TestBothPagesHaveOneRowForEachServer(t *testing.T) {
 			{Upstream: "pool", Address: "b:1993", State: "up"},
 		}}
 		o.Nodes = func(context.Context) ([]Node, []string, error) {
-			return []Node{{Name: "n1", Status: &report}}, nil, nil
+			return []Node{{Name: "n1", Status: report}}, nil, nil
 		}
 	})
 	b := newBrowser(t, s).logIn(root, rootPassword)

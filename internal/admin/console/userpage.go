@@ -19,7 +19,6 @@ type userPage struct {
 	Report      admin.UserReport
 	Connections connectionList
 	Problems    []string // sentences
-	Outdated    string   // names of nodes
 
 	// Local says that the store has the user. Only then the remaining fields are set.
 	Local     bool
@@ -89,7 +88,6 @@ func (v *visit) showUser(name string) error {
 	for _, problem := range report.Problems {
 		page.Problems = append(page.Problems, sentence(problem))
 	}
-	page.Outdated = strings.Join(report.Outdated, ", ")
 	latest := slices.SortedFunc(slices.Values(report.Connections), func(a, b admin.Connection) int { return b.Since.Compare(a.Since) })
 	page.Connections = connectionList{
 		Latest:     latest[:min(len(latest), maxRows)],

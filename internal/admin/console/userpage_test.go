@@ -28,7 +28,6 @@ func (c *clients) ReportUser(ctx context.Context, user string, aliases []string)
 		return r, err
 	}
 	earlier := time.Now().Add(-90 * time.Second)
-	r.Outdated = []string{"n4"}
 	r.Backend = admin.Backend{Upstream: "pool", Address: "a:993", Why: []string{"the lookup names the host a"}, Problems: []string{"the server is unreachable from n2"}}
 	r.ServerConnections = []admin.ServerConnections{{Node: "n1", Busy: 1, MaxCommands: 5, Watching: 9, MaxWatching: 50,
 		Limit: &admin.ServerLimit{At: earlier, Open: 10, Text: "<u>too many</u>"}}}
@@ -68,7 +67,7 @@ func TestPageOfUpstreamUser(t *testing.T) {
 				"The client at 192.0.2.20 (session b-1) does not read.",
 				"The client at 192.0.2.21 (session b-2) has sent 7 bad commands.",
 				"1 mailbox can be up to 5m0s late, because of polling: no more connections.",
-				"older version report only clients and failed logins: n4.", "No answer from n3",
+				"No answer from n3",
 				"a:993", "The lookup names the host a.",
 				"1 of 5", "9 of 50", "reached with 10 open from this node, 1 minute ago", "<u>too many</u>",
 				"INBOX IDLE n1 1 minute ago 1", "<i>Work polling every 5m0s no more connections n2 none yet 0",

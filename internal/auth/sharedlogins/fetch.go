@@ -58,7 +58,7 @@ func (m *Memory) fetchFromNewPeers(ctx context.Context, peers Peers, log zerolog
 				log.Info().Str("peer", node).Msg("logins are copied from a node")
 			}
 			delete(lostAt, node)
-			fetched = append(fetched, node) // also an older node, which refuses the request
+			fetched = append(fetched, node)
 		}
 		select {
 		case <-changed:
@@ -91,8 +91,7 @@ func (m *Memory) fetch(ctx context.Context, peers Peers, node string, since time
 	return nil
 }
 
-// recentRecords returns the reply to message.Since. If they do not fit into one, it is empty, like that
-// of a node of 0.8.0 or earlier.
+// recentRecords returns the reply to message.Since. If they do not fit into one, it is empty.
 func (m *Memory) recentRecords(since unixTime) message {
 	var reply message
 	reply.Passwords, reply.Keys = m.passwords.recent(since)

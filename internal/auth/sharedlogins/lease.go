@@ -59,7 +59,7 @@ func (m *Memory) Acquire(ctx context.Context, l Lease) bool {
 		if err != nil && ctx.Err() == nil {
 			c.logUnanswered(node, err)
 		}
-		if err == nil && reply.Granted != nil { // witnesses and older nodes do not decide
+		if err == nil && reply.Granted != nil { // witnesses do not decide
 			return *reply.Granted
 		}
 	}

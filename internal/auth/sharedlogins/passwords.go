@@ -106,8 +106,7 @@ func (p *passwords) removeUser(tombstone record) {
 	})
 }
 
-// merge adds the records of a node that has the given keys. Older versions name no keys, and keep
-// their digests when a key is removed. So their records are ignored too.
+// merge adds the records of a node that has the given keys, unless this node lacks one of them.
 func (p *passwords) merge(b []byte, senderKeys []string) {
 	p.mu.Lock()
 	defer p.mu.Unlock()

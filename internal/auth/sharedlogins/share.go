@@ -60,7 +60,6 @@ type message struct {
 	Keys      []string  `json:"keys,omitempty"`      // fingerprints of the sender's cluster keys
 	Addresses []byte    `json:"addresses,omitempty"` // records
 	Failures  []Failure `json:"failures,omitempty"`
-	Nodes     int       `json:"nodes,omitempty"` // of the cluster; only older versions read it
 	Shard     *int      `json:"shard,omitempty"` // asks for the records of this shard
 	// Since asks for the records of logins from this time on. The reply has them, and the number of all
 	// Records.
@@ -157,13 +156,13 @@ func sendNews(ctx context.Context, peers Peers, wake <-chan struct{}, interval t
 
 // takeAddresses removes and returns the known addresses that wait to be sent.
 func (m *Memory) takeAddresses() message {
-	return message{Addresses: m.addresses.takeNews(), Nodes: m.Nodes()}
+	return message{Addresses: m.addresses.takeNews()}
 }
 
 // takeNews removes and returns all else that waits to be sent. Only Share may call it: with a second
 // receiver, the reads from the channels could block.
 func (m *Memory) takeNews() message {
-	news := message{Nodes: m.Nodes()}
+	var news message
 	news.Passwords, news.Keys = m.passwords.takeNews()
 	for range len(m.failures) {
 		news.Failures = append(news.Failures, <-m.failures)

@@ -22,8 +22,7 @@ func Progress(box mailbox.ID, account mailbox.AccountID, line uint64, modseq mai
 
 // WriteHint says that a session has written to a mailbox. written is nil if the messages are not known.
 //
-// nonce becomes the Line. It must be random, or the cluster would take the hint for a duplicate. Older nodes answer
-// an unknown Line by reading the mailbox again.
+// nonce becomes the Line. It must be random, or the cluster would take the hint for a duplicate.
 func WriteHint(box mailbox.ID, account mailbox.AccountID, nonce uint64, written imap.UIDSet) *mailbox.Change {
 	return &mailbox.Change{Mailbox: box, Account: account, Line: nonce, ModSeq: hintModSeq, Added: written, Truncated: true}
 }

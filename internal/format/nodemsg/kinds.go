@@ -2,26 +2,23 @@
 // first byte of a request is its kind, and the package that answers a kind defines its fields.
 // clusterStage.answer in internal/node passes each kind to that package.
 //
-// Nodes of different versions work together, so a kind never changes its byte or its meaning.
+// Nodes of different versions work together, so a kind never changes its byte or its meaning. These
+// bytes are retired, and must not be reused: 0x01, 0x10 to 0x12, 0x14, 0x15, 0x20 to 0x22, 'f' and 'v'.
 package nodemsg
 
-// Requests about the mailboxes of backends, for package internal/proxy/upstream. Release 0.5.0 and
-// earlier also used 0x01, 0x10 to 0x12, 0x14, and 0x20 to 0x22.
+// Requests about the mailboxes of backends, for package internal/proxy/upstream.
 const (
 	Publishers = 0x03 // claims and checks for the publishers of mailboxes (package election)
 	Verify     = 0x13 // close a connection of this account: the backend allows no more
-	Hint       = 0x15 // these users may have new mail; sent only by older nodes
 )
 
 // Requests about the servers of users, for package internal/proxy/director.
 const (
-	Votes        = 'v' // consent to these servers of users, or release them
-	VotesOnTerms = 'V' // the same, with the lease and the voters that I assume
-	Decisions    = 'f' // send the decisions of administrators, if their digest differs; to or from 0.7.0
-	Decision     = 'F' // here is a new decision
-	Compare      = 'p' // send the decisions and the placements that differ from mine
-	Changes      = 'P' // here are new decisions and placements
-	Status       = 'S' // here is my view of voters and servers
+	Votes    = 'V' // consent to these servers of users, or release them
+	Decision = 'F' // here is a new decision
+	Compare  = 'p' // send the decisions and the placements that differ from mine
+	Changes  = 'P' // here are new decisions and placements
+	Status   = 'S' // here is my view of voters and servers
 )
 
 // Clients asks for the connections of users, and the state of a node, for package internal/node.

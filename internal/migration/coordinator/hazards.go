@@ -3,7 +3,6 @@ package coordinator
 import (
 	"fmt"
 	"slices"
-	"strings"
 	"time"
 
 	"github.com/starling-mail/starling/internal/base/display"
@@ -59,7 +58,7 @@ func (c *Coordinator) Hazards() (list []status.Hazard) {
 	add(status.MigrationConflict, "store", "Migrated users have mail in the built-in store, but are served elsewhere.",
 		`Choose the place with "imapd upstream move USER PLACE --yes". PLACE is local, or the name of the [[upstream]].`,
 		c.o.Notes.usersWith(routedAway))
-	return slices.Concat(list, c.missingUpstreams(), c.uninformedNodes(), c.o.Audit.hazards())
+	return slices.Concat(list, c.missingUpstreams(), c.o.Audit.hazards())
 }
 
 func (c *Coordinator) missingUpstreams() (list []status.Hazard) {
@@ -89,17 +88,4 @@ func MissingUpstream(upstream string, records []placement.Record) status.Hazard 
 			`then run "imapd upstream move USER PLACE --yes". PLACE is the new name, or local.`,
 		Users: users,
 	}
-}
-
-func (c *Coordinator) uninformedNodes() []status.Hazard {
-	nodes := c.o.Director.Uninformed()
-	if len(nodes) == 0 {
-		return nil
-	}
-	return []status.Hazard{{
-		Kind:    status.MigrationConflict,
-		Subject: "version",
-		Text:    "An earlier release, which does not know all migrations, runs on " + strings.Join(nodes, ", ") + ".",
-		Remedy:  "Upgrade it, or prepare the rollback as docs/guides/migration.md describes.",
-	}}
 }

@@ -99,10 +99,6 @@ func describeLoss(record placement.Record, present, place placement.Place) strin
 
 // abortSwitch resumes a user at the source, whose coordinator is lost.
 func (c *Coordinator) abortSwitch(ctx context.Context, record placement.Record) (out admin.Decided, err error) {
-	if record.Place == "" { // nodes of 0.7.0 must learn of it too
-		out.Unanswered, err = c.o.Director.Drop(ctx, []string{record.User})
-		return out, err
-	}
 	record.Migration.State = placement.Copying
 	out.Unanswered, err = c.o.Director.Place(ctx, record)
 	return out, err
@@ -137,7 +133,7 @@ func (c *Coordinator) replace(ctx context.Context, record placement.Record, from
 // disconnect ends the sessions of a user on all nodes.
 func (c *Coordinator) disconnect(ctx context.Context, record placement.Record) error {
 	request := migrationRequest{Action: endSessions, User: record.User, Names: record.Names}
-	_ = c.askAll(ctx, request) // an absent node does so when it learns of the record, and 0.7.0 in the next step
+	_ = c.askAll(ctx, request) // an absent node does so when it learns of the record
 	return c.o.Clients.Disconnect(ctx, record.User)
 }
 

@@ -37,7 +37,6 @@ func (r migrationRequest) allNames() []string { return append([]string{r.User}, 
 // The actions of a migrationRequest. Nodes of other versions read these texts.
 const (
 	checkUser    = "reserve"
-	checkOld     = "check" // begins a migration of 0.7.0
 	pauseUser    = "pause"
 	confirmPause = "confirm"
 	resumeUser   = "resume"
@@ -117,8 +116,6 @@ func (c *Coordinator) here(ctx context.Context, r migrationRequest) error {
 			return errMigrating
 		}
 		return nil
-	case checkOld:
-		return errors.New("this node runs a later version: upgrade all nodes before you migrate users")
 	case checkRoute:
 		return c.o.Proxy.CheckConfigured(ctx, r.User)
 	case endSessions:

@@ -288,7 +288,7 @@ func (c *core) request(now instant, l *link) *exchange {
 	l.number++
 	x := &exchange{tasks: l.queue[:n:n], sent: now}
 	l.queue = l.queue[n:]
-	x.request = request{terms: new(c.terms()), node: l.id, number: l.number, questions: make([]question, n)}
+	x.request = request{terms: c.terms(), node: l.id, number: l.number, questions: make([]question, n)}
 	x.terms.Complete = l.complete
 	for i, t := range x.tasks {
 		x.questions[i] = t.question

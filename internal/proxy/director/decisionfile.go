@@ -52,8 +52,8 @@ func (f *decisionFile) read() (list []Decision, err error) {
 		return nil, err
 	}
 	if err := json.Unmarshal(b, &list); err != nil {
-		return nil, fmt.Errorf("%s is damaged: %w; it has the administrators' decisions about servers and users, and the "+
-			"migrations of 0.7.0: restore it, or delete it if other nodes can send theirs", f.content(), err)
+		return nil, fmt.Errorf("%s is damaged: %w; it has the administrators' decisions about servers and users: "+
+			"restore it, or delete it if other nodes can send theirs", f.content(), err)
 	}
 	return list, nil
 }

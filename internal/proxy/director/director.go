@@ -94,8 +94,7 @@ type Director struct {
 	exclusions  lru.Map[uint64, exclusion] // by user.key
 	vacancyEnds map[string]time.Time       // by server.id, according to this node; see vacate
 
-	placing  sync.Mutex // held while placements change
-	outdated sync.Map   // the names of the nodes that run 0.7.0 or an earlier release
+	placing sync.Mutex // held while placements change
 
 	voting sync.Mutex // guards the next fields; taken after mu
 	voter  *voter
@@ -130,11 +129,11 @@ func New(o Options) (*Director, error) {
 		d.self = o.Peers.Self()
 		silence = max(saved, settings.Lease+settings.Pause)
 	}
-	o.Decisions.abortSwitches(d.self)
-	o.Placements.AbortSwitches(d.self)
 	if err := o.Placements.CheckExists(); err != nil && o.Decisions.file.inFolder {
 		return nil, err
 	}
+	_ = o.Decisions.ConvertMigrations(o.Placements) // the next start would make the same records
+	o.Placements.AbortSwitches(d.self)
 	if err := d.blockRollback(o.Placements.Placed() > 0); err != nil {
 		return nil, err
 	}

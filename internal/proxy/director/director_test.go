@@ -15,7 +15,6 @@ import (
 	"testing/synctest"
 	"time"
 
-	"github.com/starling-mail/starling/internal/format/nodemsg"
 	"github.com/starling-mail/starling/internal/proxy/health"
 	"github.com/starling-mail/starling/internal/testsupport/testwait"
 	"github.com/starling-mail/starling/mailbox"
@@ -181,13 +180,12 @@ func TestDecisions(t *testing.T) {
 
 func FuzzMessages(f *testing.F) {
 	r := request{node: 1, number: 2, questions: []question{{askConsent, 3, 4}, {askRelease, 5, 0}}}
+	r.terms = terms{Lease: time.Second, Voters: []string{"n1"}}
 	f.Add(r.bytes())
-	r.terms = &terms{Lease: time.Second, Voters: []string{"n1"}}
-	f.Add(r.bytes())
-	f.Add((&reply{lists: [][]string{{"n1"}}, session: 1, votes: []vote{{inUse, 4}}}).bytes(&r))
+	f.Add((&reply{lists: [][]string{{"n1"}}, session: 1, votes: []vote{{inUse, 4}}}).bytes())
 	f.Add([]byte(`F{"key":"a"}`))
 	f.Add([]byte(`S{"waiting":[1],"reachable":[2],"settings":{"a":"b"},"lease":1}`))
-	f.Add(append([]byte{nodemsg.Decisions}, make([]byte, 32)...))
+	f.Add([]byte(`F{"key":"user a","at":"2027-01-01T00:00:00Z","migration":{"state":"done"}}`))
 	d := mustNew(f, Options{
 		Settings: Settings{
 			Voters: []string{"self"},
@@ -199,16 +197,20 @@ func FuzzMessages(f *testing.F) {
 		Peers: direct{"self", new(sync.Map), new(atomic.Int64)},
 	})
 	f.Fuzz(func(t *testing.T, b []byte) {
-		if r, err := parseRequest(append([]byte{nodemsg.Votes}, b...)); err == nil && string(r.bytes()[1:]) != string(b) {
-			t.Error("a request has changed")
+		if r, err := parseRequest(b); err == nil {
+			again, err := parseRequest(r.bytes())
+			if err != nil || !slices.Equal(again.questions, r.questions) {
+				t.Errorf("a request has changed: %v", err)
+			}
 		}
 		for n := range 3 {
 			to := &request{questions: make([]question, n)}
-			if r, err := parseReply(b, to); err == nil && string(r.bytes(to)) != string(b) {
-				t.Error("a reply has changed")
+			if r, err := parseReply(b, to); err == nil {
+				again, err := parseReply(r.bytes(), to)
+				if err != nil || !slices.Equal(again.votes, r.votes) {
+					t.Errorf("a reply has changed: %v", err)
+				}
 			}
-			to.terms = new(terms)
-			parseReply(b, to)
 		}
 		d.Answer(t.Context(), "peer", b)
 	})

@@ -10,7 +10,6 @@ import (
 	"time"
 
 	"github.com/starling-mail/starling/internal/base/atomicfile"
-	"github.com/starling-mail/starling/mailbox"
 )
 
 // runLink sends the questions of a link, and renews its consents.
@@ -90,10 +89,6 @@ func (d *Director) askRemoteVoter(ctx context.Context, name string, q request, t
 	ctx, cancel := context.WithTimeout(ctx, timeout)
 	defer cancel()
 	b, err := d.o.Peers.Ask(ctx, name, q.bytes())
-	if err != nil && ctx.Err() == nil && mailbox.KindOf(err) != mailbox.Unavailable {
-		q.terms = nil // version 0.3.0 knows no terms
-		b, err = d.o.Peers.Ask(ctx, name, q.bytes())
-	}
 	if err != nil {
 		return reply{}, err
 	}

@@ -19,8 +19,7 @@ type question struct {
 const (
 	askConsent byte = iota + 1
 	askRelease
-	askServer // which server is the user on?
-	// Voters of 0.14.0 and earlier answer the next kinds with none.
+	askServer            // which server is the user on?
 	askConsentUnlessKept // askConsent, unless the user has not expired on another server
 	askKeep              // the server has served the user; with server 0, the last one has failed for the user
 	// Voters of 0.15.0 answer the next kinds with none.
@@ -74,7 +73,7 @@ func (t *terms) reliedOn() time.Duration { return t.Lease * 3 / 4 }
 
 // A request carries questions of one node. Each request renews the node's consents.
 type request struct {
-	terms     *terms // nil from and to nodes of version 0.3.0
+	terms     terms
 	node      uint64 // link.id
 	number    uint64 // of the request, ascending
 	questions []question
@@ -82,7 +81,7 @@ type request struct {
 
 // A reply has one vote for each question.
 type reply struct {
-	// lists are the lists of voters on which the voter's sessions rely. Only requests with terms get them.
+	// lists are the lists of voters on which the voter's sessions rely.
 	lists [][]string
 	// session changes if the voter has forgotten its consents for the node. It is 0 while the voter gives
 	// none.
@@ -107,10 +106,7 @@ func readHeader(in *nodemsg.Reader, value any) {
 }
 
 func (r *request) bytes() []byte {
-	b := []byte{nodemsg.Votes}
-	if r.terms != nil {
-		b = appendHeader([]byte{nodemsg.VotesOnTerms}, r.terms)
-	}
+	b := appendHeader([]byte{nodemsg.Votes}, r.terms)
 	b = binary.BigEndian.AppendUint64(b, r.node)
 	b = binary.BigEndian.AppendUint64(b, r.number)
 	for _, q := range r.questions {
@@ -121,17 +117,14 @@ func (r *request) bytes() []byte {
 	return b
 }
 
-// parseRequest reads a request that begins with nodemsg.VotesOnTerms or nodemsg.Votes.
+// parseRequest reads a request that begins with nodemsg.Votes.
 func parseRequest(b []byte) (request, error) {
 	in := nodemsg.NewReader(b)
 	var r request
-	kind := in.Byte()
-	if kind == nodemsg.VotesOnTerms {
-		r.terms = new(terms)
-		readHeader(in, r.terms)
-		if !r.terms.valid() {
-			in.Fail()
-		}
+	in.Byte()
+	readHeader(in, &r.terms)
+	if !r.terms.valid() {
+		in.Fail()
 	}
 	r.node = in.Uint64()
 	r.number = in.Uint64()
@@ -147,15 +140,13 @@ func parseRequest(b []byte) (request, error) {
 	return r, nil
 }
 
-// replyHeader begins the reply to a request with terms.
+// replyHeader begins a reply.
 type replyHeader struct {
 	Lists [][]string `json:"lists,omitempty"`
 }
 
-func (r *reply) bytes(to *request) (b []byte) {
-	if to.terms != nil {
-		b = appendHeader(b, replyHeader{r.lists})
-	}
+func (r *reply) bytes() []byte {
+	b := appendHeader(nil, replyHeader{r.lists})
 	b = binary.BigEndian.AppendUint64(b, r.session)
 	for _, v := range r.votes {
 		b = append(b, v.kind)
@@ -167,12 +158,9 @@ func (r *reply) bytes(to *request) (b []byte) {
 // parseReply reads the reply to a request.
 func parseReply(b []byte, to *request) (reply, error) {
 	in := nodemsg.NewReader(b)
-	var r reply
-	if to.terms != nil {
-		var header replyHeader
-		readHeader(in, &header)
-		r.lists = header.Lists
-	}
+	var header replyHeader
+	readHeader(in, &header)
+	r := reply{lists: header.Lists}
 	for _, voters := range r.lists {
 		if len(voters) == 0 || len(voters) > MaxVoters {
 			in.Fail()

@@ -1,7 +1,6 @@
 package director
 
 import (
-	"bytes"
 	"context"
 	"errors"
 	"fmt"
@@ -28,14 +27,13 @@ type network struct {
 	settings map[string]Settings // of each node, also after its end
 	// tamper, if set, may change a request for votes and returns a function that changes the reply.
 	tamper func(*request) func(*reply)
-	// older is a node that neither sends nor reads report.Staying, and whose voter knows no histories, like 0.9.0.
+	// older is a node whose voter knows only the questions of 0.15.0.
 	older string
 
 	mu        sync.Mutex
 	r         *rand.Rand
 	lossy     bool // requests are lost, late, or handled although the answer is lost
 	nodes     map[string]*Director
-	released  map[string]bool          // nodes that speak the protocol of 1b9258a0
 	cut       map[[2]string]bool       // from a node to a node or a server
 	suspended map[string]chan struct{} // closed when the node continues
 	changed   chan struct{}
@@ -55,7 +53,7 @@ func inBubble(t *testing.T, seed uint64, test func(*testing.T, *network)) {
 	synctest.Test(t, func(t *testing.T) {
 		testwait.LimitBubble(t)
 		n := &network{t: t, folder: t.TempDir(), settings: map[string]Settings{}, r: rand.New(rand.NewPCG(seed, 1)), nodes: map[string]*Director{},
-			released: map[string]bool{}, cut: map[[2]string]bool{}, suspended: map[string]chan struct{}{}, changed: make(chan struct{})}
+			cut: map[[2]string]bool{}, suspended: map[string]chan struct{}{}, changed: make(chan struct{})}
 		test(t, n)
 		for name := range n.settings {
 			n.kill(name)
@@ -205,7 +203,6 @@ func (p peers) Ask(ctx context.Context, to string, b []byte) ([]byte, error) {
 	p.await(p.self)
 	p.mu.Lock()
 	d, cut := p.nodes[to], p.cut[[2]string{p.self, to}]
-	unknown := (p.released[to] || p.released[p.self]) && (b[0] == nodemsg.VotesOnTerms || b[0] == nodemsg.Status)
 	delay, fate := time.Duration(p.r.IntN(2000))*time.Microsecond, p.r.IntN(100)
 	late, lost := p.lossy && fate == 0, p.lossy && fate == 1
 	if b[0] == nodemsg.Status {
@@ -228,10 +225,8 @@ func (p peers) Ask(ctx context.Context, to string, b []byte) ([]byte, error) {
 		if cut || p.node(to) != d {
 			return
 		}
-		r := result{err: &mailbox.Error{Kind: mailbox.Cannot, Text: "no such request"}}
-		if !unknown {
-			r.b, r.err = p.deliver(d, b)
-		}
+		var r result
+		r.b, r.err = p.deliver(d, b)
 		if !lost {
 			answered <- r
 		}
@@ -245,13 +240,10 @@ func (p peers) Ask(ctx context.Context, to string, b []byte) ([]byte, error) {
 }
 
 func (p peers) deliver(d *Director, b []byte) ([]byte, error) {
-	if b[0] == nodemsg.Status && (p.self == p.older || d.self == p.older) {
-		b = bytes.Replace(b, []byte(`"staying"`), []byte(`"unknown"`), 1)
-	}
-	if b[0] == nodemsg.VotesOnTerms && d.self == p.older {
+	if b[0] == nodemsg.Votes && d.self == p.older {
 		b = withUnknownKinds(b)
 	}
-	if p.tamper == nil || b[0] != nodemsg.VotesOnTerms {
+	if p.tamper == nil || b[0] != nodemsg.Votes {
 		return d.Answer(context.Background(), p.self, b)
 	}
 	q, _ := parseRequest(b)
@@ -263,14 +255,14 @@ func (p peers) deliver(d *Director, b []byte) ([]byte, error) {
 	if err != nil {
 		return nil, &mailbox.Error{Kind: mailbox.Unavailable, Err: err}
 	}
-	return r.bytes(&q), nil
+	return r.bytes(), nil
 }
 
-// withUnknownKinds returns a request for votes as a voter of 0.14.0 understands it.
+// withUnknownKinds returns a request for votes as a voter of 0.15.0 understands it.
 func withUnknownKinds(b []byte) []byte {
 	q, _ := parseRequest(b)
 	for i := range q.questions {
-		if q.questions[i].kind > askServer {
+		if q.questions[i].kind > askKeep {
 			q.questions[i].kind = 0
 		}
 	}

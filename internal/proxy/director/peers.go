@@ -17,10 +17,8 @@ func (d *Director) Answer(_ context.Context, from string, b []byte) ([]byte, err
 		return nil, answerError(mailbox.Cannot, errFormat)
 	}
 	switch b[0] {
-	case nodemsg.VotesOnTerms, nodemsg.Votes:
+	case nodemsg.Votes:
 		return d.answerVotes(b)
-	case nodemsg.Decisions:
-		return d.answerDigest(b[1:])
 	case nodemsg.Compare:
 		return d.answerComparison(b[1:])
 	case nodemsg.Changes:
@@ -35,8 +33,8 @@ func (d *Director) Answer(_ context.Context, from string, b []byte) ([]byte, err
 		if err := json.Unmarshal(b[1:], &decision); err != nil {
 			return nil, answerError(mailbox.Cannot, err)
 		}
-		d.o.Decisions.merge([]Decision{decision})
-		return nil, d.o.Decisions.save()
+		_, err := d.merge(changes{Decisions: []Decision{decision}})
+		return nil, err
 	case nodemsg.Status:
 		var r report
 		if err := json.Unmarshal(b[1:], &r); err != nil {
@@ -52,8 +50,8 @@ func answerError(kind mailbox.Kind, err error) error {
 	return &mailbox.Error{Kind: kind, Op: "answer", Err: err}
 }
 
-// answerVotes lets the voter answer a request. All errors are of kind Unavailable: any other kind
-// would make the node ask again without its terms.
+// answerVotes lets the voter answer a request. All errors are of kind Unavailable: after any other
+// kind, a node of 0.15.0 would ask again without its terms.
 func (d *Director) answerVotes(b []byte) ([]byte, error) {
 	q, err := parseRequest(b)
 	if err != nil {
@@ -63,7 +61,7 @@ func (d *Director) answerVotes(b []byte) ([]byte, error) {
 	if err != nil {
 		return nil, answerError(mailbox.Unavailable, err)
 	}
-	return r.bytes(&q), nil
+	return r.bytes(), nil
 }
 
 // tellAll sends a value to all other nodes at the same time, and returns the nodes that have

@@ -1,8 +1,6 @@
 package director
 
 import (
-	"crypto/sha256"
-	"encoding/json"
 	"fmt"
 	"os"
 	"path/filepath"
@@ -24,11 +22,6 @@ func must(t *testing.T, err error) {
 	}
 }
 
-// releasedRecord returns a decision of 0.7.0 on ada.
-func releasedRecord(value string, m placement.Migration) Decision {
-	return Decision{Key: Moved + "ada", Value: value, At: time.Now().UTC(), By: "n1", Migration: m}
-}
-
 // TestNodesLearnPlacements: a node that was away learns all records, and misses no switch.
 func TestNodesLearnPlacements(t *testing.T) {
 	inBubble(t, 1, func(t *testing.T, n *network) {
@@ -46,9 +39,6 @@ func TestNodesLearnPlacements(t *testing.T) {
 			if got := len(d.Placements()); got != 99 || d.PlacementOf("user1").Place != "" {
 				t.Errorf("%s has %d records, want 99 without the dropped one", d.self, got)
 			}
-		}
-		if got := late.Uninformed(); got != nil {
-			t.Errorf("got the uninformed nodes %q, want none", got)
 		}
 	})
 }
@@ -82,49 +72,6 @@ func TestMoveKeepsPlacement(t *testing.T) {
 	})
 }
 
-func TestMoveKeepsReleasedRecord(t *testing.T) {
-	copying := placement.Migration{State: placement.Copying, From: "pool", To: "new"}
-	for _, c := range []struct {
-		record Decision
-		move   string
-		keeps  bool
-	}{
-		{releasedRecord("pool", done), "pool/a", true},
-		{releasedRecord("", copying), "pool/a", true},
-		{releasedRecord("pool", done), "old", false},
-		{releasedRecord("pool", done), "", false},
-		{releasedRecord("", copying), "new", false},
-	} {
-		here, other := newDecisions(t, ""), newDecisions(t, "")
-		here.merge([]Decision{c.record})
-		other.merge([]Decision{c.record})
-		_, err := here.decide(Decision{Key: c.record.Key, Value: c.move})
-		must(t, err)
-		byReleased := Decision{Key: c.record.Key, Value: c.move, At: c.record.At.Add(time.Second)}
-		other.merge([]Decision{byReleased})
-		for _, ds := range []*Decisions{here, other} {
-			got := FindPlacement(placement.New(), ds, "ada")
-			if (got.Migration == c.record.Migration) != c.keeps {
-				t.Errorf("%+v, moved to %q: got %+v", c.record, c.move, got)
-			}
-		}
-		if corrects := other.decision(c.record.Key).replaces(byReleased); corrects != c.keeps {
-			t.Errorf("%+v, moved to %q: got a correction for 0.7.0: %t", c.record, c.move, corrects)
-		}
-	}
-}
-
-func TestRestartAbortsReleasedSwitch(t *testing.T) {
-	for node, want := range map[string]string{"n1": placement.Copying, "n2": placement.Switching} {
-		ds := newDecisions(t, "")
-		ds.merge([]Decision{releasedRecord("old", placement.Migration{State: placement.Switching})})
-		ds.abortSwitches(node)
-		if got := ds.decision(Moved + "ada"); got.Migration.State != want || got.Value != "old" {
-			t.Errorf("after the restart of %s: got %+v, want %s", node, got, want)
-		}
-	}
-}
-
 func TestUnsavedDecisionDoesNotCount(t *testing.T) {
 	ds := newDecisions(t, filepath.Join(t.TempDir(), "missing", "servers.json"))
 	_, err := ds.decide(Decision{Key: Moved + "ada", Value: "pool"})
@@ -144,31 +91,6 @@ func TestMovesLeaveRoomForServers(t *testing.T) {
 		if _, err := ds.decide(Decision{Key: key, Value: "x"}); (err == nil) != fits {
 			t.Errorf("%s: got %v, want success: %t", key, err, fits)
 		}
-	}
-}
-
-// TestReleasedNodeLearnsPlacements: such a node may join with an empty data directory.
-func TestReleasedNodeLearnsPlacements(t *testing.T) {
-	d := mustNew(t, Options{Settings: Settings{Lease: lease}})
-	_, err := d.Place(t.Context(), placement.Record{User: "ada", Place: "pool", Names: []string{"lovelace"}, Migration: done})
-	must(t, err)
-	answer, err := d.answerDigest(make([]byte, sha256.Size))
-	must(t, err)
-	var list []Decision
-	must(t, json.Unmarshal(answer, &list))
-	if len(list) != 1 || list[0].Key != Moved+"ada" || list[0].Value != "pool" || list[0].Migration != done {
-		t.Fatalf("got %+v, want the record as a decision", list)
-	}
-
-	// The decision comes back, and neither replaces the record nor outlives it.
-	missed, err := d.merge(changes{Decisions: list})
-	if got := d.PlacementOf("lovelace"); err != nil || missed != nil || got.User != "ada" || len(d.Placements()) != 1 {
-		t.Errorf("got %+v, the missed switches %v and %v", got, missed, err)
-	}
-	_, err = d.Drop(t.Context(), []string{"ada"})
-	must(t, err)
-	if got := d.PlacementOf("ada"); got.User != "" || d.Decided(Moved+"ada") != "" {
-		t.Errorf("after the drop: got %+v", got)
 	}
 }
 

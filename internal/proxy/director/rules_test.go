@@ -62,30 +62,25 @@ func releaseOnDemand(t *testing.T, h *Hold) {
 }
 
 // TestRollingRestart: the next voter stops as soon as the last one is ready. A busy node keeps its users
-// and has no login wait, also if it or the voters are of an earlier version.
+// and has no login wait.
 func TestRollingRestart(t *testing.T) {
-	for _, released := range [][]string{nil, {"n3"}, {"n4"}} {
-		inBubble(t, 0, func(t *testing.T, n *network) {
-			for _, name := range released {
-				n.released[name] = true
+	inBubble(t, 0, func(t *testing.T, n *network) {
+		busy := n.startAll("n1", "n2", "n3", "n4")[3]
+		holds := holdAll(t, busy, 20)
+		time.Sleep(movePause) // the third vote arrives
+		defer keepBusy(t, busy)()
+		for _, name := range []string{"n1", "n2", "n3", "n1"} {
+			n.kill(name)
+			begun := time.Now()
+			for d := n.start(name); d.Starting(); {
+				time.Sleep(time.Millisecond)
 			}
-			busy := n.startAll("n1", "n2", "n3", "n4")[3]
-			holds := holdAll(t, busy, 20)
-			time.Sleep(movePause) // the third vote arrives
-			defer keepBusy(t, busy)()
-			for _, name := range []string{"n1", "n2", "n3", "n1"} {
-				n.kill(name)
-				begun := time.Now()
-				for d := n.start(name); d.Starting(); {
-					time.Sleep(time.Millisecond)
-				}
-				if took := time.Since(begun); took < lease+movePause || released == nil && took > lease+2*movePause {
-					t.Errorf("%s is ready after %v", name, took)
-				}
-				allHeld(t, "after the restart of "+name, holds)
+			if took := time.Since(begun); took < lease+movePause || took > lease+2*movePause {
+				t.Errorf("%s is ready after %v", name, took)
 			}
-		})
-	}
+			allHeld(t, "after the restart of "+name, holds)
+		}
+	})
 }
 
 // TestReplaceVoter: one reload of each node replaces a dead voter and changes the lease. No user notices

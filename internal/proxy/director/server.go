@@ -241,7 +241,7 @@ func (d *Director) reportsOn(s *server) (peers peerOpinion) {
 		if slices.Contains(r.Degraded, s.hash) {
 			peers.condition = max(peers.condition, degraded)
 		}
-		if slices.Contains(r.Failing, s.hash) || slices.Contains(r.Evacuated, s.hash) {
+		if slices.Contains(r.Failing, s.hash) {
 			peers.condition = failing
 		}
 	}

@@ -39,10 +39,7 @@ type report struct {
 	Unanswered map[uint64][]uint64 `json:"unanswered,omitempty"`
 	// Vacated has the time for which each server still counts as vacated.
 	Vacated map[uint64]time.Duration `json:"vacated,omitempty"`
-	// Evacuated is Failing from a node of 0.9.0 or earlier. Those move all users of such a server, so they
-	// are only told that it is Degraded.
-	Evacuated []uint64 `json:"failing,omitempty"`
-	// Failovers has those among Waiting. It is nil only from a node of 0.9.0 or earlier.
+	// Failovers has those among Waiting. It is never nil, or nodes of 0.15.0 would move further users.
 	Failovers []failover `json:"failovers"`
 	// Staying has the servers of the users whose move waits for their work on this node.
 	Staying map[uint64]uint64 `json:"staying,omitempty"`
@@ -226,7 +223,6 @@ func (r *report) describe(s *server) {
 	case degraded:
 		r.Degraded = append(r.Degraded, s.hash)
 	case failing:
-		r.Degraded = append(r.Degraded, s.hash)
 		r.Failing = append(r.Failing, s.hash)
 	}
 }
@@ -272,8 +268,7 @@ func (d *Director) receiveStatus(from string, r report) {
 		if u == nil {
 			continue
 		}
-		olderNodeFailsOver := r.Failovers == nil && d.hasBetterServer(u, degraded)
-		if d.misplaced(u) || d.mayReturn(u) || olderNodeFailsOver {
+		if d.misplaced(u) || d.mayReturn(u) {
 			d.evict(u)
 		}
 	}

@@ -97,15 +97,9 @@ func (d *Director) LearnFrom(ctx context.Context, node string, timeout time.Dura
 	digest := d.o.Decisions.digest()
 	own := d.o.Placements.Sums()
 	answer, err := d.compare(ctx, node, timeout, comparison{Digest: digest[:], Sum: total(own)})
-	if mailbox.KindOf(err) == mailbox.Cannot {
-		ctx, cancel := context.WithTimeout(ctx, timeout)
-		defer cancel()
-		return d.learnFromReleased(ctx, node)
-	}
 	if err != nil {
 		return err
 	}
-	d.outdated.Delete(node)
 	unsaved := d.learn(answer.changes) // on a full disk, the node must still learn the rest
 
 	var differing []int
@@ -152,12 +146,12 @@ func (d *Director) learn(c changes) error {
 // merge adds the changes that are later than the known state, and returns the records that give their
 // users another place. After an error the changes count too, but are not saved.
 func (d *Director) merge(c changes) (moved []placement.Record, err error) {
-	moved = d.missedSwitches(c.Decisions)
-	d.o.Decisions.merge(c.Decisions)
-
 	d.placing.Lock()
 	defer d.placing.Unlock()
-	placed, err := d.o.Placements.Merge(c.Placements)
+	// A user's place comes first, because the decision of 0.7.0 would also count as a move.
+	placed, placeErr := d.o.Placements.Merge(c.Placements)
+	converted, convertErr := convertMigrations(d.o.Placements, c.Decisions)
+	d.o.Decisions.merge(c.Decisions)
 	blockErr := d.blockRollback(d.o.Placements.Placed() > 0)
-	return append(moved, placed...), errors.Join(err, blockErr, d.o.Decisions.save())
+	return append(placed, converted...), errors.Join(placeErr, convertErr, blockErr, d.o.Decisions.save())
 }

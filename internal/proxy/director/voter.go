@@ -17,7 +17,7 @@ const maxConsents = 10_000_000
 //
 // Invariant: all sessions that have a user have the same server for this user.
 type voter struct {
-	// own are this node's terms. They stand in for those of nodes that send none.
+	// own are this node's terms.
 	own terms
 	// The voter gives no consent before silentUntil: consents of its last process may count for as
 	// long as silence, which is the longest lease and pause that it may have promised.
@@ -71,11 +71,7 @@ func (v *voter) answer(now instant, r *request) (reply, error) {
 	} else if r.number <= s.number { // otherwise a late release could end a new consent
 		return reply{}, errOutdated
 	}
-	if r.terms != nil {
-		s.terms = *r.terms
-	} else if s.terms.Voters == nil { // such a node changes its settings only by a restart
-		s.terms = v.own
-	}
+	s.terms = r.terms
 	s.number = r.number
 	if until := now.add(s.terms.Lease); until >= s.until { // the node may not get this reply
 		s.until, s.promise = until, s.terms.Lease+s.terms.Pause
@@ -211,7 +207,7 @@ func (v *voter) promised(now instant) time.Duration {
 }
 
 // isSettled reports whether the voter votes, and all nodes have asked it about their users. Only
-// then can another voter stop without ending sessions. Nodes that send no terms get a fixed time.
+// then can another voter stop without ending sessions.
 func (v *voter) isSettled(now instant) bool {
 	if v.settled || now < v.silentUntil {
 		return v.settled

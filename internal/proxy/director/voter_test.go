@@ -29,7 +29,7 @@ func newBallot(t *testing.T, silence time.Duration) *ballot {
 func (b *ballot) send(now instant, node uint64, terms terms, questions ...question) reply {
 	b.t.Helper()
 	b.number++
-	r, err := b.answer(now, &request{terms: &terms, node: node, number: b.number, questions: questions})
+	r, err := b.answer(now, &request{terms: terms, node: node, number: b.number, questions: questions})
 	if err != nil {
 		b.t.Fatal(err)
 	}
@@ -47,7 +47,7 @@ func TestLateRelease(t *testing.T) {
 	b := newBallot(t, 0)
 	b.consent(0, 1, serverA)
 	for number := range b.number + 1 {
-		release := &request{terms: &shortTerms, node: 1, number: number, questions: []question{{kind: askRelease, user: ada}}}
+		release := &request{terms: shortTerms, node: 1, number: number, questions: []question{{kind: askRelease, user: ada}}}
 		if _, err := b.answer(0, release); !errors.Is(err, errOutdated) {
 			t.Errorf("a release with the number %d: %v", number, err)
 		}

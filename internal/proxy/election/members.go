@@ -59,7 +59,7 @@ func (e *Election) dropClaims(node string) {
 	maps.DeleteFunc(e.leaders, func(_ mailbox.ID, leader string) bool { return leader == node })
 }
 
-// exclude notes that a node is no home: it has an older version, or no backends. mu is held.
+// exclude notes that a node is no home: it has no backends. mu is held.
 func (e *Election) exclude(node string) {
 	e.homes = slices.DeleteFunc(e.homes, func(h home) bool { return h.name == node })
 }

@@ -248,7 +248,7 @@ func (m *Monitor) Learn(q Question, sent time.Time, a Answer) {
 			continue
 		}
 		success := sent.Add(-age)
-		s.noteSuccess(Operation(name), success) // older nodes send no operations
+		s.noteSuccess(Operation(name), success)
 		svc.breaker.forgetElsewhereBefore(success)
 		if m.pinned[key] != nil || name == LMTP {
 			svc.breaker.forgetBefore(success)
@@ -262,13 +262,6 @@ func (m *Monitor) Learn(q Question, sent time.Time, a Answer) {
 		}
 	}
 	s.notify()
-}
-
-// LearnDelivery records that an account has received mail through a node that answers no Question.
-func (m *Monitor) LearnDelivery(upstream, account string) {
-	m.mu.Lock()
-	defer m.mu.Unlock()
-	m.addWorked(upstream, account, LMTP.bit())
 }
 
 // find returns a server, or nil if the node has not used it. m.mu is held.

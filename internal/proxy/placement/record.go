@@ -19,7 +19,8 @@ import (
 // A Record says where the mail of one user is.
 type Record struct {
 	User string `json:"user"` // normalised
-	// Place overrides the configuration. It is empty if the record was dropped.
+	// Place overrides the configuration. It is empty if the record was dropped, and for a first migration
+	// that release 0.7.0 has left unfinished.
 	Place Place `json:"place,omitempty"`
 	// Names also lead to the user's mail: aliases, and the results of AccountName for former accounts.
 	// SetMigration adds a mark for each former source. The list must not be modified.
@@ -32,6 +33,9 @@ type Record struct {
 	At        time.Time `json:"at"`
 	By        string    `json:"by,omitempty"` // node
 }
+
+// IsDropped reports whether the record only says that the configuration decides.
+func (r Record) IsDropped() bool { return r.Place == "" && r.Migration.State == "" }
 
 // A Migration is the state of a user's move to other storage.
 type Migration struct {
@@ -56,15 +60,13 @@ const (
 // Unfinished reports whether the migration was tried, and has neither switched the user nor been given up.
 func (m Migration) Unfinished() bool { return m.State == Refused || m.HasClaim() }
 
-// HasClaim reports whether the mail at the target is the copy of this migration. Release 0.8.0 tests for
-// the same two states, and only follows the Place of a record in the others.
+// HasClaim reports whether the mail at the target is the copy of this migration.
 func (m Migration) HasClaim() bool { return m.State == Copying || m.State == Switching }
 
 // formerMark begins the entries of Record.Names that stand for former sources.
 const formerMark = "(former)" + accountMark
 
-// SetMigration replaces the migration, and remembers the source of a completed one. It uses Names for
-// this, because nodes of 0.8.0 would drop a field of its own.
+// SetMigration replaces the migration, and remembers the source of a completed one.
 func (r *Record) SetMigration(m Migration) {
 	mark := formerMark + r.User + accountMark + r.Migration.From
 	if r.Migration.State == Done && !slices.Contains(r.Names, mark) {

@@ -86,14 +86,14 @@ func (t *Table) Changed() <-chan struct{} {
 	return t.changed
 }
 
-// Placed returns the number of records that were not dropped.
+// Placed returns the number of records with a Place.
 func (t *Table) Placed() int {
 	t.mu.RLock()
 	defer t.mu.RUnlock()
 	return t.placed
 }
 
-// SomePlaced returns up to limit users whose records were not dropped, in no order.
+// SomePlaced returns up to limit users whose records have a Place, in no order.
 func (t *Table) SomePlaced(limit int) (users []string) {
 	t.mu.RLock()
 	defer t.mu.RUnlock()

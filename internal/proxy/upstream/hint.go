@@ -8,16 +8,11 @@ import (
 	"time"
 
 	"github.com/starling-mail/starling/internal/format/changeform"
-	"github.com/starling-mail/starling/internal/format/nodemsg"
 	"github.com/starling-mail/starling/mailbox"
 )
 
-// maxHints limits the users in one request of an older node.
-const maxHints = 1024
-
 // Hint says that a user may have new mail. All nodes then check the user's watched mailboxes at
-// once, instead of waiting for the server's report. Hint does not wait. Nodes of older versions
-// ignore it.
+// once, instead of waiting for the server's report. Hint does not wait.
 func (s *Store) Hint(user string) {
 	if s.isAlone() {
 		s.hintHere(user)
@@ -99,22 +94,6 @@ func (a *accountWatcher) listen() (stop func()) {
 			stop()
 		}
 	}
-}
-
-// answerHints handles the hints of release 0.5.0, which sends them as requests.
-func (s *Store) answerHints(p *nodemsg.Reader) ([]byte, error) {
-	var users []string
-	for p.Len() > 0 {
-		user := p.Text()
-		if p.Err() != nil || len(users) == maxHints {
-			return nil, nodemsg.ErrMalformed
-		}
-		users = append(users, user)
-	}
-	for _, user := range users {
-		s.hintHere(user)
-	}
-	return nil, nil
 }
 
 func (a *accountWatcher) hint() {

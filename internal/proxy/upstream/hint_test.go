@@ -4,27 +4,7 @@ import (
 	"testing"
 
 	"github.com/emersion/go-imap/v2"
-
-	"github.com/starling-mail/starling/internal/format/nodemsg"
 )
-
-// TestHintRequests checks that a node refuses malformed and oversized requests.
-func TestHintRequests(t *testing.T) {
-	s := Open(StoreOptions{})
-	defer s.Close()
-	full := []byte{nodemsg.Hint}
-	for range maxHints {
-		full = appendText(full, "ada")
-	}
-	if _, err := s.Answer(t.Context(), "other", full); err != nil {
-		t.Error(err)
-	}
-	for name, request := range map[string][]byte{"too many": appendText(full, "bob"), "cut off": {nodemsg.Hint, 5, 'a'}} {
-		if _, err := s.Answer(t.Context(), "other", request); err == nil {
-			t.Errorf("%s: no error", name)
-		}
-	}
-}
 
 // TestPersonalNames checks which mailboxes are left to NOTIFY.
 func TestPersonalNames(t *testing.T) {

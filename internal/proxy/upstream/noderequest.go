@@ -22,8 +22,6 @@ func (s *Store) Answer(_ context.Context, from string, request []byte) ([]byte, 
 	switch request[0] {
 	case nodemsg.Publishers:
 		return s.election.Answer(from, request)
-	case nodemsg.Hint:
-		return s.answerHints(nodemsg.NewReader(request[1:]))
 	case nodemsg.Verify:
 		return s.answerRoom(nodemsg.NewReader(request[1:]))
 	}

@@ -53,7 +53,7 @@ func TestRequestLimits(t *testing.T) {
 		for range 300 {
 			asking.Go(func() {
 				for ctx.Err() == nil {
-					_, _ = s.ask(ctx, "bee", []byte{nodemsg.Hint})
+					_, _ = s.ask(ctx, "bee", []byte{nodemsg.Verify})
 				}
 			})
 		}

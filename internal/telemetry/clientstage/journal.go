@@ -22,7 +22,7 @@ type Entry struct {
 	Stage     Stage         `json:"stage"` // Delivery, Command or Notification
 	Operation string        `json:"operation,omitempty"`
 	User      string        `json:"user"`
-	Client    uint64        `json:"client,omitempty"` // see Attempt; 0 from 0.9.0 and before
+	Client    uint64        `json:"client,omitempty"` // see Attempt
 	Ended     time.Time     `json:"ended"`
 	Took      time.Duration `json:"took"`
 }

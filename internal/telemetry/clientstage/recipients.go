@@ -13,7 +13,7 @@ import (
 // A Recipient describes the last delivery to a name.
 type Recipient struct {
 	Delivered time.Time
-	Server    string // as in package callout; also empty if a node of an older version has delivered the mail
+	Server    string // as in package callout
 }
 
 // DeliveredAt records that another server has accepted a message for a recipient.

@@ -169,10 +169,7 @@ func (f *follower) ask(ctx context.Context, request poll) (reply pollReply, err 
 
 // explain says why a node does not trace.
 func explain(err error) string {
-	switch mailbox.KindOf(err) {
-	case mailbox.Cannot:
-		return "not tracing: the node runs an older version"
-	case mailbox.Unavailable:
+	if mailbox.KindOf(err) == mailbox.Unavailable {
 		return Printable("not tracing: the node does not answer: " + err.Error())
 	}
 	return Printable("not tracing: " + err.Error())

@@ -97,7 +97,7 @@ func TestCollect(t *testing.T) {
 		text := byNode(result())
 		tracingtest.Shows(t, text, `a tracing
 			dead not tracing: the node does not answer
-			old not tracing: the node runs an older version
+			old not tracing: ask: not possible
 			late tracing
 			late 1 NOOP
 			a 2 NOOP

@@ -61,9 +61,6 @@ func (imp *folderImport) changedFlags(ctx context.Context) (need deltas, known b
 		return nil, false, nil
 	}
 	change, err := reader.ChangesSince(ctx, imp.record.box, imp.record.compared)
-	if mailbox.KindOf(err) == mailbox.Cannot { // a running server of an earlier version
-		return nil, false, nil
-	}
 	if change == nil {
 		return nil, false, err
 	}
