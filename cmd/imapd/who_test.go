@@ -151,7 +151,7 @@ func TestWhoAndKick(t *testing.T) {
 	}
 	for args, want := range map[string]string{
 		"who":                       "\n1 connection of 1 user on 1 node\nimapd: no answer from n4: \"imapd status\" may show why\n",
-		"auth unlock --address ::1": "throttle on n4: no answer, or version 0.8.0 or older. There it expires after auth.throttle_window\n",
+		"auth unlock --address ::1": "throttle on n4: no answer. There it expires after auth.throttle_window\n",
 		"kick --address 192.0.2.1":  "ended 0 connections on 0 nodes\nimapd: no answer from n4: \"imapd status\" may show why\n",
 	} {
 		out, err := exec.Command("imapd", append(strings.Fields(args), config)...).CombinedOutput()

@@ -24,9 +24,7 @@ func TestUserReportIsText(t *testing.T) {
 	if strings.Count(got, "a?[2J???z") != 12 || strings.ContainsAny(got, "\x1b\u009b") {
 		t.Errorf("%q", got)
 	}
-	for _, want := range []string{"polling every 4.5s, up to 30s", "failed logins: n3"} {
-		if !strings.Contains(got, want) {
-			t.Errorf("no %q in\n%s", want, got)
-		}
+	if want := "polling every 4.5s, up to 30s"; !strings.Contains(got, want) {
+		t.Errorf("no %q in\n%s", want, got)
 	}
 }

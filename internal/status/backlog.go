@@ -1,5 +1,7 @@
 package status
 
+import "github.com/starling-mail/starling/internal/base/display"
+
 // This file has the problems of a node that is behind with its logins.
 
 const loginIntervalRemedy = "If the backend can take more logins a second, lower login_interval in the [[upstream]], and reload."
@@ -7,12 +9,12 @@ const loginIntervalRemedy = "If the backend can take more logins a second, lower
 func (c *checker) checkLoginQueues() {
 	if c.AwaitingCPU > 0 {
 		const text = "Node %s is short of CPU time, and has queued %s."
-		p := newProblem(LoginsQueued, c.Node, text, c.Node, count(c.AwaitingCPU, "login"))
+		p := newProblem(LoginsQueued, c.Node, text, c.Node, display.Count(c.AwaitingCPU, "login"))
 		c.add(p)
 	}
 	for upstream, logins := range c.RateLimited {
 		const text = "Node %s has queued %s to the [[upstream]] %s, because of its login_interval."
-		p := newProblem(LoginsQueued, upstream, text, c.Node, count(logins, "login"), upstream)
+		p := newProblem(LoginsQueued, upstream, text, c.Node, display.Count(logins, "login"), upstream)
 		p = p.jointly("Nodes NODES have queued logins to the [[upstream]] %s, because of its login_interval.", upstream)
 		p.Remedy = loginIntervalRemedy
 		c.add(p)
@@ -24,7 +26,7 @@ func (c *checker) checkUnwatched() {
 	for upstream, n := range mailboxes {
 		const text = "Node %s is not watching %s of the [[upstream]] %s."
 		// Each node has a subject of its own, so that the summary keeps all numbers.
-		p := newProblem(MailboxesUnwatched, upstream+" on "+c.Node, text, c.Node, count(n, "open mailbox"), upstream)
+		p := newProblem(MailboxesUnwatched, upstream+" on "+c.Node, text, c.Node, display.Count(n, "open mailbox"), upstream)
 		if c.RateLimited[upstream] > 0 {
 			p = p.because("login_interval limits how fast the node reconnects")
 			p.Remedy = loginIntervalRemedy

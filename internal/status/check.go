@@ -7,6 +7,7 @@ import (
 	"strings"
 	"time"
 
+	"github.com/starling-mail/starling/internal/base/display"
 	"github.com/starling-mail/starling/internal/telemetry/clientstage"
 )
 
@@ -104,7 +105,7 @@ func (c *checker) checkStore() {
 	faults := growth(c.before(clientstage.OutageLife).StoreFaults, c.Counters.StoreFaults)
 	if faults > 0 {
 		const text = "Node %s has had %s in the last %s."
-		c.add(newProblem(StoreFault, "", text, c.Node, count(faults, "internal error"), Span(clientstage.OutageLife)))
+		c.add(newProblem(StoreFault, "", text, c.Node, display.Count(faults, "internal error"), Span(clientstage.OutageLife)))
 	}
 	commits := c.Counters.Commits.Sub(c.before(commitWindow).Commits)
 	slow := commits.Above(slowCommit)
@@ -135,7 +136,7 @@ func (c *checker) checkOutages() {
 	if explained || outages < minOutages {
 		return
 	}
-	p := newProblem(StoreUnavailable, "", "Node %s has had %s in the last minute.", c.Node, count(outages, "failed store request"))
+	p := newProblem(StoreUnavailable, "", "Node %s has had %s in the last minute.", c.Node, display.Count(outages, "failed store request"))
 	p.inferred = true
 	c.add(p.because("see the node's log for the failed commands and deliveries"))
 }
@@ -157,7 +158,7 @@ func (c *checker) checkPolling() {
 	mailboxes, users := sumByUpstream(c.Polled)
 	for upstream, n := range mailboxes {
 		const text = "Node %s only polls %s of the [[upstream]] %s, because of a connection limit."
-		p := newProblem(MailboxesPolled, upstream, text, c.Node, count(n, "mailbox"), upstream)
+		p := newProblem(MailboxesPolled, upstream, text, c.Node, display.Count(n, "mailbox"), upstream)
 		p = p.jointly("Nodes NODES only poll some mailboxes of the [[upstream]] %s, because of a connection limit.", upstream)
 		c.add(p.causedBy(users[upstream]...))
 	}
@@ -337,7 +338,7 @@ func (c *checker) checkNode() {
 	deferred := growth(c.before(eventWindow).DeferredMail, c.Counters.DeferredMail)
 	if deferred > 0 {
 		const text = "Node %s has deferred mail %s in the last %s."
-		p := newProblem(MailDeferred, "", text, c.Node, count(deferred, "time"), Span(eventWindow))
+		p := newProblem(MailDeferred, "", text, c.Node, display.Count(deferred, "time"), Span(eventWindow))
 		c.add(p.jointly("Nodes NODES have deferred mail in the last %s.", Span(eventWindow)))
 	}
 	for _, certificate := range c.Certificates {
@@ -401,7 +402,7 @@ func (c *checker) checkGroup(g Group) {
 	if g.Dead == 0 {
 		return
 	}
-	state := "has " + count(g.Dead, "dead letter")
+	state := "has " + display.Count(g.Dead, "dead letter")
 	if g.Local { // otherwise equal numbers of two nodes would be listed as one problem
 		state += " on node " + c.Node
 	}

@@ -6,6 +6,7 @@ import (
 	"strings"
 	"time"
 
+	"github.com/starling-mail/starling/internal/base/display"
 	"github.com/starling-mail/starling/internal/base/lazy"
 )
 
@@ -51,7 +52,7 @@ func (s Summary) ClientDigest() string {
 	for _, p := range notes {
 		topics = append(topics, clientNoteTopics[p.Kind])
 	}
-	return count(len(notes), "note") + " about individual clients: " + strings.Join(slices.Compact(topics), ", ")
+	return display.Count(len(notes), "note") + " about individual clients: " + strings.Join(slices.Compact(topics), ", ")
 }
 
 // checkClients adds notes for the latest faults of clients. Those with a login come first, since
@@ -137,11 +138,11 @@ func clientText(kind Kind, subject string, times int) string {
 	case LoginsDeferred:
 		return client + " could not log in, because of a temporary failure."
 	case LoginsSlow:
-		return client + " has had " + count(times, "slow login") + "."
+		return client + " has had " + display.Count(times, "slow login") + "."
 	case BadCommands:
-		return client + " has sent " + count(times, "bad command") + "."
+		return client + " has sent " + display.Count(times, "bad command") + "."
 	}
-	return client + " has had " + count(times, "refused login") + "."
+	return client + " has had " + display.Count(times, "refused login") + "."
 }
 
 // safeWord matches names that operators can paste into a shell. Anyone can choose those of refused

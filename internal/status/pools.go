@@ -4,6 +4,8 @@ import (
 	"fmt"
 	"slices"
 	"time"
+
+	"github.com/starling-mail/starling/internal/base/display"
 )
 
 // This file explains why the users of a pool wait instead of failing over.
@@ -84,7 +86,7 @@ func waitProblem(b *BackendFacts) Problem {
 }
 
 func waitImpact(b *BackendFacts) string {
-	seconds := count(int64(b.UsersWaitFor/time.Second)+1, "second")
+	seconds := display.Count(int64(b.UsersWaitFor/time.Second)+1, "second")
 	return "Users who have just come from another backend wait for up to " + seconds + ": their logins and their mail are deferred."
 }
 

@@ -7,6 +7,7 @@ import (
 	"strings"
 	"time"
 
+	"github.com/starling-mail/starling/internal/base/display"
 	"github.com/starling-mail/starling/internal/telemetry/clientstage"
 )
 
@@ -139,28 +140,16 @@ func compareProblems(a, b Problem) int {
 
 func urgency(s Severity) int { return slices.Index([]Severity{Note, Warning, Critical}, s) }
 
-// count returns a number with its noun, such as "1 mailbox" or "2 mailboxes".
-func count[N int | int64 | uint64](n N, noun string) string {
-	switch {
-	case n == 1:
-	case strings.HasSuffix(noun, "x"), strings.HasSuffix(noun, "ss"):
-		noun += "es"
-	default:
-		noun += "s"
-	}
-	return fmt.Sprintf("%d %s", n, noun)
-}
-
 // Span returns a duration in its largest unit, such as "3 minutes".
 func Span(d time.Duration) string {
 	const day = 24 * time.Hour
 	switch {
 	case d < time.Minute:
-		return count(int64(max(d, 0)/time.Second), "second")
+		return display.Count(int64(max(d, 0)/time.Second), "second")
 	case d < time.Hour:
-		return count(int64(d/time.Minute), "minute")
+		return display.Count(int64(d/time.Minute), "minute")
 	case d < 2*day:
-		return count(int64(d/time.Hour), "hour")
+		return display.Count(int64(d/time.Hour), "hour")
 	}
-	return count(int64(d/day), "day")
+	return display.Count(int64(d/day), "day")
 }

@@ -7,6 +7,7 @@ import (
 	"strings"
 	"time"
 
+	"github.com/starling-mail/starling/internal/base/display"
 	"github.com/starling-mail/starling/internal/telemetry/clientstage"
 )
 
@@ -266,13 +267,13 @@ func describeSymptom(node string, s *clientstage.Symptom) Problem {
 func affectedClients(s *clientstage.Symptom) string {
 	switch {
 	case len(s.Users) > 0 && s.Stage == clientstage.TLS: // they fail before they give a name
-		return "clients at the addresses of " + count(len(s.Users), "user")
+		return "clients at the addresses of " + display.Count(len(s.Users), "user")
 	case len(s.Users) > 0:
-		return count(len(s.Users), "user")
+		return display.Count(len(s.Users), "user")
 	case s.Stage == clientstage.Delivery: // the addresses are those of the MTAs
-		return count(s.Clients, "recipient")
+		return display.Count(s.Clients, "recipient")
 	}
-	return count(s.Addresses, "address")
+	return display.Count(s.Addresses, "address")
 }
 
 // symptomProblem returns the problem for a symptom without a known cause.

@@ -51,17 +51,17 @@ func TestAdministrators(t *testing.T) {
 	s.logs(t, root, "user enable", ada)
 
 	b.press("Set", "storage", "much", "messages", "").sees(`"much" is not a size`)
-	b.press("Set", "storage", "1.5 GiB", "messages", "2000").sees("Set the quota of ada@example.org to 1.5 GiB and 2,000 messages?")
-	b.press("Set the quota").sees("The quota is now 1.5 GiB and 2,000 messages.", "0 B of 1.5 GiB")
+	b.press("Set", "storage", "1.5 GiB", "messages", "2000").sees("Set the quota of ada@example.org to 1.50 GiB and 2,000 messages?")
+	b.press("Set the quota").sees("The quota is now 1.50 GiB and 2,000 messages.", "0 B of 1.50 GiB")
 	late, asked := *b, *b // other administrators
 	asked.press("Set", "storage", "2 GiB", "messages", "")
 	b.press("Set", "storage", "3 GiB", "messages", "").press("Set the quota")
 	for _, button := range []string{"Set", "Use the default"} {
 		at := late
-		at.press(button).sees("Somebody has changed the quota meanwhile: now it is 3 GiB and any number of messages", "0 B of 3 GiB")
+		at.press(button).sees("Somebody has changed the quota meanwhile: now it is 3.00 GiB and any number of messages", "0 B of 3.00 GiB")
 	}
 	asked.press("Set the quota").sees("Somebody has changed the quota meanwhile")
-	b.press("Use the default").press("Use the default quota").sees("The user has the default quota.").misses("3 GiB")
+	b.press("Use the default").press("Use the default quota").sees("The user has the default quota.").misses("3.00 GiB")
 	s.logs(t, root, "quota set", ada)
 
 	b.press("End").press("End the connection").sees("Ended: 1 connection.")

@@ -120,7 +120,7 @@ func TestLateForms(t *testing.T) {
 		s.endLogins(t, user)
 		return b.press(button, fields...).has(http.StatusForbidden).sees("Your login has ended.").press("Log in", "user", user, "password", password)
 	}
-	late(root, rootPassword, "/user?name="+ada, "Set", "storage", "2 GiB", "messages", "").sees("Set the quota of ada@example.org to 2 GiB").press("Set the quota").sees("of 2 GiB")
+	late(root, rootPassword, "/user?name="+ada, "Set", "storage", "2 GiB", "messages", "").sees("Set the quota of ada@example.org to 2.00 GiB").press("Set the quota").sees("of 2.00 GiB")
 	late(ada, adaPassword, "/account", "Create a password", "name", "Phone").sees("Send the form again?").press("Send again").sees("Your new app password")
 	late(ada, adaPassword, "/account", "Change the password", "current", adaPassword, "new", "0123456789", "again", "0123456789").sees("please enter the passwords again", "Phone")
 	late(ada, adaPassword, "/account", "Disconnect").press("Disconnect").sees("Ended: 1 connection.")

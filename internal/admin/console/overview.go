@@ -6,6 +6,7 @@ import (
 	"slices"
 	"time"
 
+	"github.com/starling-mail/starling/internal/base/display"
 	"github.com/starling-mail/starling/internal/status"
 	"github.com/starling-mail/starling/internal/telemetry/latency"
 )
@@ -72,7 +73,7 @@ func figures(s status.Summary, nodes []Node) []figure {
 	recent := status.Period{Commands: s.Recent.Commands, Work: status.Work{Failures: s.Recent.Failures}}
 	list := []figure{{
 		Value: number(s.Clients()),
-		Name:  "connected " + noun(s.Clients(), "client"),
+		Name:  "connected " + display.Noun(s.Clients(), "client"),
 		Hint:  number(waiting) + " in IDLE",
 		Link:  "/connections",
 		Chart: newChart(line, func(p status.Period) (float64, string) { return float64(p.Clients), number(p.Clients) }),

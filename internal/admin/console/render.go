@@ -13,6 +13,8 @@ import (
 	"unicode"
 	"unicode/utf8"
 
+	"github.com/dustin/go-humanize"
+
 	"github.com/starling-mail/starling/internal/admin"
 	"github.com/starling-mail/starling/internal/base/display"
 	"github.com/starling-mail/starling/internal/status"
@@ -94,7 +96,7 @@ var functions = template.FuncMap{
 	"clock":     clock,
 	"bar":       newBar,
 	"plural":    plural,
-	"noun":      noun,
+	"noun":      display.Noun[int64],
 	"sentence":  sentence,
 	"limits":    limitTexts,
 	"seen":      seenQuota,
@@ -109,43 +111,19 @@ var functions = template.FuncMap{
 	"join":      func(list []string) string { return strings.Join(list, ", ") },
 }
 
-// size formats a number of bytes for people.
+// size formats a number of bytes for people, with three digits.
 func size(n int64) string {
-	if n < 1000 {
+	if n < humanize.KiByte {
 		return fmt.Sprint(n, " B")
 	}
-	units := []string{"KiB", "MiB", "GiB", "TiB", "PiB", "EiB"}
-	f := float64(n) / 1024
-	for f >= 999.5 {
-		f /= 1024
-		units = units[1:]
-	}
-	digits := 0
-	if f < 99.95 {
-		digits = 1
-	}
-	return strings.TrimSuffix(strconv.FormatFloat(f, 'f', digits, 64), ".0") + " " + units[0]
+	return humanize.IBytesN(uint64(n), 3)
 }
 
 // number separates each three digits by a comma.
-func number[N int | int64 | uint32 | uint64](n N) string {
-	digits := strconv.FormatInt(int64(n), 10)
-	for i := len(digits) - 3; i > 0; i -= 3 {
-		digits = digits[:i] + "," + digits[i:]
-	}
-	return digits
-}
+func number[N int | int64 | uint32 | uint64](n N) string { return humanize.Comma(int64(n)) }
 
-// plural returns a number with its noun, such as "1 node" or "2 nodes".
-func plural(n int, word string) string { return number(n) + " " + noun(int64(n), word) }
-
-// noun returns a noun in singular or plural.
-func noun(n int64, word string) string {
-	if n == 1 {
-		return word
-	}
-	return word + "s"
-}
+// plural returns a number with its noun, such as "1 node" or "2,000 nodes".
+func plural(n int, word string) string { return number(n) + " " + display.Noun(n, word) }
 
 // duration formats a short time in milliseconds or seconds.
 func duration(d time.Duration) string {

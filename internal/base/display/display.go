@@ -7,6 +7,8 @@ import (
 	"strings"
 	"text/template"
 	"unicode"
+
+	"github.com/dustin/go-humanize/english"
 )
 
 // Fill writes a template with its values. The templates are part of the program.
@@ -16,14 +18,12 @@ func Fill(w io.Writer, text string, values any) error {
 
 // Count returns a number with its noun, such as "1 node", "2 nodes" or "2 mailboxes".
 func Count[N int | int64 | uint64](n N, noun string) string {
-	switch {
-	case n == 1:
-	case strings.HasSuffix(noun, "x"), strings.HasSuffix(noun, "s"):
-		noun += "es"
-	default:
-		noun += "s"
-	}
-	return fmt.Sprintf("%d %s", n, noun)
+	return fmt.Sprintf("%d %s", n, Noun(n, noun))
+}
+
+// Noun returns a noun in the singular or the plural.
+func Noun[N int | int64 | uint64](n N, noun string) string {
+	return english.PluralWord(int(n), noun, "")
 }
 
 // Printable replaces control characters, also those that change the direction of text or break a line.
@@ -41,10 +41,4 @@ func Printable(s string) string {
 }
 
 // Enumerate returns a text such as "n1, n2 and n3".
-func Enumerate(names []string) string {
-	last := len(names) - 1
-	if last < 1 {
-		return strings.Join(names, "")
-	}
-	return strings.Join(names[:last], ", ") + " and " + names[last]
-}
+func Enumerate(names []string) string { return english.WordSeries(names, "and") }

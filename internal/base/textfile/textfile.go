@@ -2,7 +2,6 @@
 package textfile
 
 import (
-	"bytes"
 	"errors"
 	"fmt"
 	"io"
@@ -11,18 +10,14 @@ import (
 	"strings"
 
 	"golang.org/x/text/encoding/unicode"
+	"golang.org/x/text/transform"
 )
 
 // Decode converts UTF-16, which Excel and PowerShell write, to UTF-8. It removes the byte-order mark,
-// and ends all lines with LF. Without a byte-order mark, the zero in the first letter shows the order.
+// and ends all lines with LF. Text without that mark keeps its bytes.
 func Decode(b []byte) string {
-	switch even := b[:len(b)&^1]; {
-	case bytes.HasPrefix(b, []byte{0xff, 0xfe}), len(b) > 1 && b[0] != 0 && b[1] == 0:
-		b, _ = unicode.UTF16(unicode.LittleEndian, unicode.UseBOM).NewDecoder().Bytes(even) // replaces invalid characters
-	case bytes.HasPrefix(b, []byte{0xfe, 0xff}), len(b) > 1 && b[0] == 0 && b[1] != 0:
-		b, _ = unicode.UTF16(unicode.BigEndian, unicode.UseBOM).NewDecoder().Bytes(even)
-	}
-	return strings.NewReplacer("\r\n", "\n", "\r", "\n").Replace(strings.TrimPrefix(string(b), "\ufeff"))
+	b, _, _ = transform.Bytes(unicode.BOMOverride(transform.Nop), b) // it replaces invalid characters
+	return strings.NewReplacer("\r\n", "\n", "\r", "\n").Replace(string(b))
 }
 
 // maxSize is the size of the largest file that Read accepts, in bytes.

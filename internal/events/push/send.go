@@ -142,11 +142,7 @@ func post(ctx context.Context, client *http.Client, server, path string, header 
 		_ = json.Unmarshal(answer, r) // the status counts even without a reason
 		r.Reason = clip(r.Reason, maxReason)
 	}
-	const secondsBits = 31 // so that the Duration cannot overflow
-	seconds, err := strconv.ParseUint(resp.Header.Get("Retry-After"), 10, secondsBits)
-	if err == nil {
-		r.retryAfter = time.Duration(seconds) * time.Second
-	}
+	r.retryAfter = httpclient.RetryAfter(resp.Header, time.Now())
 	return r
 }
 

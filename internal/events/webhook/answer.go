@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"github.com/starling-mail/starling/internal/events/durable"
+	"github.com/starling-mail/starling/internal/network/httpclient"
 	"github.com/starling-mail/starling/mailbox"
 )
 
@@ -30,7 +31,7 @@ func judge(resp *http.Response, now time.Time, failure mailbox.Kind) error {
 		if code == http.StatusTooManyRequests {
 			err.Kind = mailbox.Unavailable
 		}
-		if pause := retryAfter(resp.Header.Get("Retry-After"), now); pause > 0 {
+		if pause := httpclient.RetryAfter(resp.Header, now); pause > 0 {
 			return &busy{err, pause}
 		}
 		return err
@@ -44,18 +45,6 @@ func redirect(resp *http.Response) string {
 		return " to " + strconv.Quote(u.Scheme+"://"+u.Host)
 	}
 	return ""
-}
-
-// retryAfter parses the header Retry-After, which has seconds or a date (RFC 9110 §10.2.3). It
-// returns 0 if there is no valid value.
-func retryAfter(value string, now time.Time) time.Duration {
-	if seconds, err := strconv.ParseUint(value, 10, 31); err == nil {
-		return time.Duration(seconds) * time.Second
-	}
-	if at, err := http.ParseTime(value); err == nil {
-		return max(0, at.Sub(now))
-	}
-	return 0
 }
 
 // A busy is the error of a receiver that has asked for a pause.

@@ -150,12 +150,6 @@ func TestAnswers(t *testing.T) {
 	if err := deliver(t, waiting, delivery(inbox, 1)); !errors.Is(err, durable.ErrPause) {
 		t.Error(err)
 	}
-	now := time.Date(2026, 12, 24, 18, 0, 0, 0, time.UTC)
-	for value, want := range map[string]time.Duration{"Thu, 24 Dec 2026 18:00:30 GMT": 30 * time.Second, "Thu, 24 Dec 2026 17:00:00 GMT": 0, "-1": 0, "99999999999": 0} {
-		if got := retryAfter(value, now); got != want {
-			t.Errorf("Retry-After %q: %v, want %v", value, got, want)
-		}
-	}
 }
 
 // TestUnreachable: a receiver hangs, breaks off, sends endless headers or does not exist. The Hook

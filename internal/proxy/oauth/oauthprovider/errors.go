@@ -6,7 +6,6 @@ import (
 	"errors"
 	"fmt"
 	"net/http"
-	"strconv"
 	"strings"
 	"time"
 	"unicode"
@@ -14,6 +13,7 @@ import (
 	"golang.org/x/oauth2"
 
 	"github.com/starling-mail/starling/internal/base/lazy"
+	"github.com/starling-mail/starling/internal/network/httpclient"
 )
 
 // An Error is a provider's refusal (RFC 6749 §4.1.2.1, §5.2).
@@ -35,21 +35,8 @@ func Explain(err error) error {
 	if e.Code == "" { // package oauth2 does not decode the refusal of a service account
 		e.decode(refusal.Body)
 	}
-	e.RetryAfter = parseRetryAfter(refusal.Response.Header.Get("Retry-After"))
+	e.RetryAfter = httpclient.RetryAfter(refusal.Response.Header, time.Now())
 	return e
-}
-
-// parseRetryAfter reads a number of seconds or a date (RFC 9110 §10.2.3). It returns 0 for other text.
-func parseRetryAfter(value string) time.Duration {
-	seconds, err := strconv.ParseUint(value, 10, 32)
-	if err == nil {
-		return time.Duration(seconds) * time.Second
-	}
-	date, err := http.ParseTime(value)
-	if err != nil {
-		return 0
-	}
-	return max(time.Until(date), 0)
 }
 
 // Throttled reports whether the provider asks for fewer requests. That says nothing about the grant,
