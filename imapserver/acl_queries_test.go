@@ -64,7 +64,7 @@ func storeCalls(t *testing.T, share bool, commands []string) (calls []string) {
 		t.Fatal(err)
 	}
 	trackers := tracker.New(tracker.Options{Store: store, Bus: bus, Log: zerolog.Nop(), Budget: 1 << 20})
-	o := imapserver.Options{Store: store, Trackers: trackers, Auth: fakeAuth{store}, Settings: imapserver.DefaultSettings(), Log: zerolog.Nop()}
+	o := imapserver.Options{Store: store, Trackers: trackers, Auth: fakeAuth{store: store}, Settings: imapserver.DefaultSettings(), Log: zerolog.Nop()}
 	if share {
 		o.Sharing = sharing.Watch(store, zerolog.Nop())
 		defer o.Sharing.Close()

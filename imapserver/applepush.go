@@ -5,7 +5,6 @@ import (
 	"slices"
 
 	"github.com/starling-mail/starling/internal/auth"
-	"github.com/starling-mail/starling/internal/base/optional"
 	"github.com/starling-mail/starling/internal/format/imapwire"
 	"github.com/starling-mail/starling/mailbox"
 )
@@ -17,7 +16,7 @@ type ApplePush interface {
 	Seal(u *mailbox.User, shown auth.Credentials) uint64
 	// Register adds or renews a device, and returns the topic on which it must listen. The mailboxes
 	// exist, and belong to the user; those of a relayed client are not checked.
-	Register(ctx context.Context, user string, seal uint64, a imapwire.ApplePush) (topic string, err error)
+	Register(ctx context.Context, user string, seal uint64, a imapwire.ApplePush, spelling imapwire.Spelling) (topic string, err error)
 	// Refused is called after a login with a wrong password.
 	Refused(ctx context.Context, shown auth.Credentials)
 }
@@ -46,7 +45,7 @@ func (c *conn) applePush() error {
 	if a.Version != "1" {
 		a.Version = "2"
 	}
-	spelling := optional.Spelling{Separator: c.dec.Delimiter, UTF7: !c.dec.UTF8, Written: map[string]string{}}
+	spelling := imapwire.Spelling{Separator: c.dec.Delimiter, UTF7: !c.dec.UTF8, Written: map[string]string{}}
 	var found []string // decoded, but not in the store's spelling
 	for _, written := range names {
 		name, valid := imapwire.DecodeMailbox(written, c.dec.UTF8)
@@ -64,7 +63,7 @@ func (c *conn) applePush() error {
 			return err
 		}
 	}
-	topic, err := c.registerDevice(a, spelling)
+	topic, err := c.srv.opts.ApplePush.Register(c.ctx(), c.user.Name, c.pushSeal, a, spelling)
 	if err != nil {
 		return err
 	}
@@ -88,15 +87,6 @@ func (c *conn) readApplePush() (imapwire.ApplePush, error) {
 	c.dec.UTF8 = true
 	c.dec.Delimiter = 0
 	return c.dec.ApplePush()
-}
-
-// registerDevice is ApplePush.Register, with the spelling if the implementation keeps it.
-func (c *conn) registerDevice(a imapwire.ApplePush, spelling optional.Spelling) (topic string, err error) {
-	devices := c.srv.opts.ApplePush
-	if registrar, ok := devices.(optional.SpellingRegistrar[imapwire.ApplePush]); ok {
-		return registrar.RegisterWithSpelling(c.ctx(), c.user.Name, c.pushSeal, a, spelling)
-	}
-	return devices.Register(c.ctx(), c.user.Name, c.pushSeal, a)
 }
 
 // storedName returns the store's spelling of a mailbox's name, or the error of its Lookup.

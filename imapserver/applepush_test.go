@@ -8,32 +8,24 @@ import (
 
 	"github.com/starling-mail/starling/imapserver"
 	"github.com/starling-mail/starling/internal/auth"
-	"github.com/starling-mail/starling/internal/base/optional"
 	"github.com/starling-mail/starling/internal/format/imapwire"
 	"github.com/starling-mail/starling/mailbox"
 )
 
-// A registration is a call of a plainDevices or a spellingDevices.
+// A registration is a call of fakeDevices.Register.
 type registration struct {
 	mailboxes []string
-	spelling  optional.Spelling
+	spelling  imapwire.Spelling
 }
 
-// plainDevices has only the methods of imapserver.ApplePush.
-type plainDevices chan registration
+// fakeDevices implements imapserver.ApplePush.
+type fakeDevices chan registration
 
-func (plainDevices) Seal(*mailbox.User, auth.Credentials) uint64 { return 1 }
-func (plainDevices) Refused(context.Context, auth.Credentials)   {}
+func (fakeDevices) Seal(*mailbox.User, auth.Credentials) uint64 { return 1 }
+func (fakeDevices) Refused(context.Context, auth.Credentials)   {}
 
-func (d plainDevices) Register(_ context.Context, _ string, _ uint64, a imapwire.ApplePush) (string, error) {
-	d <- registration{mailboxes: a.Mailboxes}
-	return "topic", nil
-}
-
-type spellingDevices struct{ plainDevices }
-
-func (d spellingDevices) RegisterWithSpelling(_ context.Context, _ string, _ uint64, a imapwire.ApplePush, s optional.Spelling) (string, error) {
-	d.plainDevices <- registration{mailboxes: a.Mailboxes, spelling: s}
+func (d fakeDevices) Register(_ context.Context, _ string, _ uint64, a imapwire.ApplePush, s imapwire.Spelling) (string, error) {
+	d <- registration{mailboxes: a.Mailboxes, spelling: s}
 	return "topic", nil
 }
 
@@ -41,30 +33,26 @@ func (d spellingDevices) RegisterWithSpelling(_ context.Context, _ string, _ uin
 func TestApplePushSpelling(t *testing.T) {
 	const utf7Names = `inbox/Work "Entw&APw-rfe" Missing "&invalid"`
 	stored := []string{"INBOX/Work", "Entwürfe"}
-	calls := make(plainDevices, 1)
+	calls := make(fakeDevices, 1)
 	for name, c := range map[string]struct {
-		devices     imapserver.ApplePush
 		enablesUTF8 bool
 		names       string
-		want        optional.Spelling
+		want        imapwire.Spelling
 	}{
 		"UTF-7": {
-			devices: spellingDevices{calls},
-			names:   utf7Names,
-			want:    optional.Spelling{UTF7: true, Written: map[string]string{"INBOX/Work": "inbox/Work", "Entwürfe": "Entw&APw-rfe"}},
+			names: utf7Names,
+			want:  imapwire.Spelling{UTF7: true, Written: map[string]string{"INBOX/Work": "inbox/Work", "Entwürfe": "Entw&APw-rfe"}},
 		},
 		"UTF-8": {
-			devices:     spellingDevices{calls},
 			enablesUTF8: true,
 			names:       `INBOX/Work "Entwürfe"`,
-			want:        optional.Spelling{Written: map[string]string{"INBOX/Work": "INBOX/Work", "Entwürfe": "Entwürfe"}},
+			want:        imapwire.Spelling{Written: map[string]string{"INBOX/Work": "INBOX/Work", "Entwürfe": "Entwürfe"}},
 		},
-		"without the optional method": {devices: calls, names: utf7Names},
 	} {
 		t.Run(name, func(t *testing.T) {
 			h := newHost(t, imapserver.DefaultSettings())
 			h.shutdown()
-			h.options.ApplePush = c.devices
+			h.options.ApplePush = calls
 			server, err := imapserver.New(h.options)
 			if err != nil {
 				t.Fatal(err)

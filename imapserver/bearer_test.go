@@ -11,6 +11,7 @@ import (
 
 	"github.com/starling-mail/starling/imapserver"
 	"github.com/starling-mail/starling/internal/auth"
+	"github.com/starling-mail/starling/internal/testsupport/fakes"
 	"github.com/starling-mail/starling/internal/testsupport/testwait"
 	"github.com/starling-mail/starling/mailbox"
 )
@@ -18,6 +19,7 @@ import (
 // tokenAuth accepts the token "good" for any user, for one hour. For all other tokens it returns
 // the error in its field err.
 type tokenAuth struct {
+	fakes.PlainLogins
 	store *fakeUpstream
 	err   error
 }
@@ -60,7 +62,7 @@ func TestOAuthBearer(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) {
 				testwait.LimitBubble(t)
 				store := &fakeUpstream{}
-				store.auth = tokenAuth{store, c.err}
+				store.auth = tokenAuth{store: store, err: c.err}
 				conn := serveUpstream(t, store, imapserver.DefaultSettings()).Connect()
 				synctest.Wait()
 				if got := conn.Received(); !strings.Contains(got, " AUTH=PLAIN AUTH=LOGIN AUTH=OAUTHBEARER]") {
@@ -91,7 +93,7 @@ func TestTokenEnds(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) {
 				testwait.LimitBubble(t)
 				store := &fakeUpstream{}
-				store.auth = tokenAuth{store, nil}
+				store.auth = tokenAuth{store: store, err: nil}
 				settings := imapserver.DefaultSettings()
 				settings.Autologout = 2 * time.Hour
 				conn := serveUpstream(t, store, settings).Connect()

@@ -157,7 +157,7 @@ func TestNewPasswordDuringLogin(t *testing.T) {
 	h := newHost(t, imapserver.DefaultSettings())
 	h.change(mailbox.UserChange{Password: new("old")})
 	h.shutdown()
-	h.options.Auth = &changingAuth{fakeAuth{h.store}, func() { h.change(mailbox.UserChange{Password: new("new")}) }}
+	h.options.Auth = &changingAuth{fakeAuth{store: h.store}, func() { h.change(mailbox.UserChange{Password: new("new")}) }}
 	var err error
 	if h.server, err = imapserver.New(h.options); err != nil {
 		t.Fatal(err)
@@ -383,7 +383,7 @@ func (a *shapedAuth) LoginAs(ctx context.Context, remote netip.Addr, c auth.Cred
 func (h *host) shaped() func(shape func(*mailbox.User)) *client {
 	h.t.Helper()
 	h.shutdown()
-	a := &shapedAuth{fakeAuth: fakeAuth{h.store}}
+	a := &shapedAuth{fakeAuth: fakeAuth{store: h.store}}
 	h.options.Auth = a
 	var err error
 	if h.server, err = imapserver.New(h.options); err != nil {

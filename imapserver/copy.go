@@ -143,7 +143,7 @@ func (c *conn) copyAcross(ctx context.Context, to *mailstore.Info, uids imap.UID
 				return done, err
 			}
 			defer draft.Discard()
-			memory := draftMemory(draft)
+			memory := draft.Memory()
 			held += memory
 			inUse := c.srv.appending.Add(memory)
 			if inUse > st.AppendMemory && len(list) > 0 {

@@ -128,7 +128,7 @@ func (f *fetcher) bodyKey() bodyKey {
 }
 
 // openBody returns the bytes of a message.
-func openBody(ctx context.Context, store mailstore.Store, box mailbox.ID, r *mailstore.Row) (mailstore.Body, error) {
+func openBody(ctx context.Context, store mailstore.Mail, box mailbox.ID, r *mailstore.Row) (mailstore.Body, error) {
 	if len(r.Body) > 0 {
 		return readBody{bytes.NewReader(r.Body)}, nil
 	}

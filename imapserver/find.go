@@ -19,7 +19,7 @@ import (
 // A Finder finds messages by the keys of the command SEARCH, without an IMAP client. The accounts
 // must be in the Store itself, not on a backend.
 type Finder struct {
-	Store mailstore.Store
+	Store mailstore.Mail
 	Index mailstore.Searcher // nil: each search reads all messages
 	// Guest is the account of the user who searches, if the mailboxes belong to other users. In some
 	// of them, guests have a private \Seen.

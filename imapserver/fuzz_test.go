@@ -20,6 +20,7 @@ import (
 	"github.com/starling-mail/starling/imapserver"
 	"github.com/starling-mail/starling/internal/auth"
 	"github.com/starling-mail/starling/internal/mailstore"
+	"github.com/starling-mail/starling/internal/testsupport/fakes"
 	"github.com/starling-mail/starling/internal/testsupport/imaptest"
 	"github.com/starling-mail/starling/mailbox"
 )
@@ -87,7 +88,10 @@ func (fakeAddrs) SetReadDeadline(time.Time) error  { return nil }
 func (fakeAddrs) SetWriteDeadline(time.Time) error { return nil }
 
 // oneUser logs in every client as the same user. Each fuzz input has a new user.
-type oneUser struct{ atomic.Pointer[mailbox.User] }
+type oneUser struct {
+	fakes.PlainLogins
+	atomic.Pointer[mailbox.User]
+}
 
 func (*oneUser) Mechanisms() []string {
 	return append(auth.Mechanisms(), auth.OAuthBearer, auth.XOAuth2)

@@ -69,7 +69,7 @@ func newHostOver(t testing.TB, settings imapserver.Settings, wrap func(mailstore
 		t.Fatal(err)
 	}
 	h.options = imapserver.Options{
-		Store: store, Trackers: trackers, Auth: fakeAuth{store}, Settings: settings, Log: zerolog.New(h.log),
+		Store: store, Trackers: trackers, Auth: fakeAuth{store: store}, Settings: settings, Log: zerolog.New(h.log),
 		TLS: &tls.Config{Certificates: []tls.Certificate{selfSigned(t)}},
 	}
 	if h.server, err = imapserver.New(h.options); err != nil {

@@ -22,7 +22,7 @@ func TestLogOfFailedLogin(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		testwait.LimitBubble(t)
 		store := &fakeUpstream{}
-		store.auth = tokenAuth{store, &mailbox.Error{Kind: mailbox.Unavailable, Op: "connect", Err: errors.New("no route")}}
+		store.auth = tokenAuth{store: store, err: &mailbox.Error{Kind: mailbox.Unavailable, Op: "connect", Err: errors.New("no route")}}
 		conn := serveUpstream(t, store, imapserver.DefaultSettings()).Connect()
 		conn.Send(". LOGIN " + strings.Repeat("a", 70) + " hush\r\n")
 		synctest.Wait()

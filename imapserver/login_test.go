@@ -13,6 +13,7 @@ import (
 
 	"github.com/starling-mail/starling/imapserver"
 	"github.com/starling-mail/starling/internal/auth"
+	"github.com/starling-mail/starling/internal/testsupport/fakes"
 	"github.com/starling-mail/starling/mailbox"
 )
 
@@ -37,7 +38,8 @@ func (h *host) authenticated(certified bool) {
 	if err := h.store.UpdateUser(h.t.Context(), "alice", mailbox.UserChange{Password: &hash}); err != nil {
 		h.t.Fatal(err)
 	}
-	h.options.Auth = auth.New(auth.Options{Users: h.store, Names: names, Hasher: hasher, Throttle: auth.ThrottleOptions{Disabled: true}})
+	logins := auth.New(auth.Options{Users: h.store, Names: names, Hasher: hasher, Throttle: auth.ThrottleOptions{Disabled: true}})
+	h.options.Auth = fakes.LocalLogins{Authenticator: logins}
 	leaf, err := x509.ParseCertificate(h.options.TLS.Certificates[0].Certificate[0])
 	if err != nil {
 		h.t.Fatal(err)

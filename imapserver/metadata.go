@@ -23,7 +23,7 @@ type metadataCommands struct {
 	user    *connUser
 	access  access
 
-	store   mailstore.Store
+	store   Store
 	contact string // Options.Contact
 }
 

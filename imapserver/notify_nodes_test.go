@@ -37,7 +37,7 @@ func (l lossyLink) Send(events []mailbox.Event) {
 // serveNode starts a server for a store in memory.
 func serveNode(t *testing.T, store mailstore.Store, bus *eventbus.Bus, settings imapserver.Settings) *imaptest.Listener {
 	trackers := tracker.New(tracker.Options{Store: store, Bus: bus, Log: zerolog.Nop()})
-	server, err := imapserver.New(imapserver.Options{Store: store, Trackers: trackers, Auth: fakeAuth{store}, Settings: settings, Log: zerolog.Nop()})
+	server, err := imapserver.New(imapserver.Options{Store: store, Trackers: trackers, Auth: fakeAuth{store: store}, Settings: settings, Log: zerolog.Nop()})
 	if err != nil {
 		t.Fatal(err)
 	}

@@ -26,7 +26,7 @@ type reporter struct {
 	session *session // nil unless selected
 	access  access
 
-	store    mailstore.Store
+	store    Store
 	bus      *eventbus.Bus
 	settings *atomic.Pointer[Settings]
 	closing  context.Context // ends when Shutdown begins

@@ -3,7 +3,6 @@ package imapserver
 import (
 	"net"
 
-	"github.com/starling-mail/starling/internal/base/optional"
 	"github.com/starling-mail/starling/internal/network/clientconn"
 	indexes "github.com/starling-mail/starling/internal/search"
 )
@@ -11,6 +10,6 @@ import (
 // Type assertions find these methods, and would fail silently after a change to one.
 var (
 	_ remembering                     = (*indexes.Memory)(nil)
-	_ optional.HalfCloser             = (*clientconn.Conn)(nil)
+	_ interface{ CloseWrite() error } = (*clientconn.Conn)(nil)
 	_ interface{ NetConn() net.Conn } = (*clientconn.Conn)(nil) // for package park
 )

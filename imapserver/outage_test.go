@@ -343,7 +343,7 @@ func serveUpstream(t *testing.T, store *fakeUpstream, settings imapserver.Settin
 	}
 	trackers := tracker.New(tracker.Options{Store: store, Bus: bus, Budget: 1, Log: zerolog.Nop()})
 	if store.auth == nil {
-		store.auth = fakeAuth{store}
+		store.auth = fakeAuth{store: store}
 	}
 	server, err := imapserver.New(imapserver.Options{Store: store, Trackers: trackers, Auth: store.auth, Settings: settings, Log: zerolog.New(&store.log)})
 	if err != nil {
@@ -388,7 +388,7 @@ func TestCommandOfClosedAccount(t *testing.T) {
 		synctest.Test(t, func(t *testing.T) {
 			credential := heldCredential{holders: make(chan mailbox.CredentialHolder, 1)}
 			store := &fakeUpstream{mail: []string{"Subject: x\r\n\r\n"}}
-			store.auth = credentialAuth{fakeAuth{store}, credential}
+			store.auth = credentialAuth{fakeAuth{store: store}, credential}
 			store.beforeFlags = func() error {
 				if isRevoked {
 					(<-credential.holders).Revoked(&mailbox.Error{Kind: mailbox.Unavailable, Text: "the server is gone"})

@@ -21,7 +21,7 @@ type quotaCommands struct {
 	needed mailbox.Rights // on another user's mailbox in the arguments
 	user   *connUser
 	access access
-	store  mailstore.Store
+	store  Store
 }
 
 func (c *conn) quota() quotaCommands {

@@ -27,7 +27,7 @@ type searcher struct {
 	rows    *[]tracker.FlagRow // the connection's buffer
 	access  access
 
-	store    mailstore.Store
+	store    mailstore.Mail
 	index    mailstore.Searcher // may be nil
 	settings *atomic.Pointer[Settings]
 	workers  *searchWorkers

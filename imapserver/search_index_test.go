@@ -232,7 +232,7 @@ func TestSearchEnds(t *testing.T) {
 
 // A textCounter counts the messages whose text was read.
 type textCounter struct {
-	mailstore.Store
+	imapserver.Store
 	read atomic.Int32
 }
 

@@ -48,7 +48,7 @@ type search struct {
 // A searchScope is the mailbox of a search with its surroundings. All goroutines of the search share
 // it.
 type searchScope struct {
-	store           mailstore.Store
+	store           mailstore.Mail
 	index           mailstore.Searcher // Options.Index
 	upstream        mailstore.Searcher // of the account's server; nil: messages are read from the store
 	commands        context.Context

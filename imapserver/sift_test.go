@@ -16,6 +16,7 @@ import (
 	"github.com/starling-mail/starling/imapserver"
 	"github.com/starling-mail/starling/internal/mailstore"
 	"github.com/starling-mail/starling/internal/mailstore/sharing"
+	"github.com/starling-mail/starling/internal/mailstore/sqlite"
 	"github.com/starling-mail/starling/mailbox"
 )
 
@@ -61,7 +62,7 @@ func TestSift(t *testing.T) {
 	if _, err := h.store.Append(t.Context(), inbox.ID, list); err != nil {
 		t.Fatal(err)
 	}
-	if err := h.store.Maintain(t.Context()); err != nil { // the store applies filters to bundles
+	if err := h.store.(*sqlite.Store).Maintain(t.Context()); err != nil { // the store applies filters to bundles
 		t.Fatal(err)
 	}
 	store := &rowCounter{Store: h.store}

@@ -167,7 +167,7 @@ func serveRecorded(t *testing.T, credential mailbox.Credential) (*imaptest.Liste
 			t.Fatal(err)
 		}
 	}
-	logins := &shapedAuth{fakeAuth: fakeAuth{store}}
+	logins := &shapedAuth{fakeAuth: fakeAuth{store: store}}
 	logins.shape.Store(new(func(u *mailbox.User) { u.Credential = credential }))
 	trackers := tracker.New(tracker.Options{Store: store, Bus: bus, Log: zerolog.Nop()})
 	frontends := new(frontend.Set)

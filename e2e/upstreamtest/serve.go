@@ -16,6 +16,7 @@ import (
 	"github.com/starling-mail/starling/imapserver"
 	"github.com/starling-mail/starling/internal/auth"
 	"github.com/starling-mail/starling/internal/mailstore"
+	"github.com/starling-mail/starling/internal/testsupport/fakes"
 	"github.com/starling-mail/starling/internal/tracker"
 	"github.com/starling-mail/starling/mailbox"
 )
@@ -25,7 +26,8 @@ const stopTimeout = time.Minute
 
 // A Server describes an IMAP server in this process: a backend, or a node in front of one.
 type Server struct {
-	Store  mailstore.Store
+	fakes.PlainLogins
+	Store  mailstore.Served
 	Bus    *eventbus.Bus
 	Verify func(context.Context, netip.Addr, auth.Credentials) (mailbox.User, error)
 	SASL   []string    // the mechanisms; without any, clients use LOGIN

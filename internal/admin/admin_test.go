@@ -29,10 +29,10 @@ import (
 )
 
 // accounts turns the users of a store into an auth.UserStore.
-type accounts struct{ mailstore.Users }
+type accounts struct{ mailstore.Accounts }
 
 func (a accounts) AddUser(ctx context.Context, u mailbox.User) (mailbox.User, error) {
-	return a.Users.AddUser(ctx, u, nil)
+	return a.Accounts.AddUser(ctx, u, nil)
 }
 
 // The type delivered is a Deliverer that records the last message. If its field err is set, it
@@ -403,4 +403,8 @@ func TestListen(t *testing.T) {
 	if _, err := Dial(t.Context(), path); err == nil {
 		t.Error("nobody listens, and yet there is a Client")
 	}
+}
+
+func (a accounts) WriteUsers(ctx context.Context, list []mailbox.UserWrite) error {
+	return a.Accounts.WriteUsers(ctx, list, nil)
 }

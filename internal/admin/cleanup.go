@@ -3,7 +3,6 @@ package admin
 import (
 	"context"
 
-	"github.com/starling-mail/starling/internal/base/optional"
 	"github.com/starling-mail/starling/internal/mailstore"
 	"github.com/starling-mail/starling/mailbox"
 )
@@ -16,14 +15,10 @@ type Erase struct {
 }
 
 func (o Erase) do(ctx context.Context, s *Service) ([]string, error) {
-	store, ok := s.Store.(optional.CleaningStore)
-	if !ok {
-		return nil, nil
-	}
 	if o.IfPending && !erasurePending(ctx, s.Store) {
 		return nil, nil
 	}
-	remains, err := store.Erase(ctx)
+	remains, err := s.Store.Erase(ctx)
 	if err == nil {
 		setErasurePending(ctx, s.Store, "")
 	}
@@ -37,21 +32,15 @@ const erasureKind = "erasure"
 func erasureAccount() mailbox.AccountID { return mailbox.AccountID{1} }
 
 // erasurePending reports whether an erasure is pending, or whether that is not known.
-func erasurePending(ctx context.Context, store mailstore.Store) bool {
-	entries, ok := store.(mailstore.Entries)
-	if !ok {
-		return true
-	}
-	list, err := entries.EntriesOf(ctx, erasureKind, erasureAccount())
+func erasurePending(ctx context.Context, store mailstore.Entries) bool {
+	list, err := store.EntriesOf(ctx, erasureKind, erasureAccount())
 	return err != nil || len(list) > 0
 }
 
 // setErasurePending sets the entry; an empty value deletes it. It ignores errors, because a purge
 // must work on a full disk.
-func setErasurePending(ctx context.Context, store mailstore.Store, value string) {
-	if entries, ok := store.(mailstore.Entries); ok {
-		_ = setEntry(ctx, entries, erasureKind, erasureAccount(), "", value)
-	}
+func setErasurePending(ctx context.Context, store mailstore.Entries, value string) {
+	_ = setEntry(ctx, store, erasureKind, erasureAccount(), "", value)
 }
 
 // ResumeCleanup confirms that no other copy of the database uses the store's large messages. The error
@@ -59,9 +48,5 @@ func setErasurePending(ctx context.Context, store mailstore.Store, value string)
 type ResumeCleanup struct{}
 
 func (ResumeCleanup) do(ctx context.Context, s *Service) (None, error) {
-	store, ok := s.Store.(optional.CleaningStore)
-	if !ok {
-		return None{}, &mailbox.Error{Kind: mailbox.Cannot, Op: "resume cleanup", Text: "this node has no store"}
-	}
-	return None{}, store.ResumeCleanup(ctx)
+	return None{}, s.Store.ResumeCleanup(ctx)
 }

@@ -44,7 +44,7 @@ func TestPendingErasure(t *testing.T) {
 	must(err)
 	store := &erasureCounter{Store: db}
 	s := &Service{Store: store, Names: names}
-	s.ParseKeys = func(keys string, store mailstore.Store) (MailQuery, error) {
+	s.ParseKeys = func(keys string, store mailstore.Mail) (MailQuery, error) {
 		return func(context.Context, mailstore.Info) (imap.UIDSet, error) { return imap.UIDSetNum(1), nil }, nil
 	}
 	ada, err := db.AddUser(ctx, mailbox.User{Name: "ada"}, nil)

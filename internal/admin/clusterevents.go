@@ -14,14 +14,6 @@ import (
 // Each proxy keeps the events of its backends in a database of its own, whereas all nodes share the
 // databases of a store. This file joins the results of ListEventGroups and ListDead on all nodes.
 
-// EventNodes reaches the durable groups of all nodes. Service.Clients may implement it.
-type EventNodes interface {
-	// EventsOfNodes returns the result of Service.LocalEvents on each node that answers.
-	EventsOfNodes(ctx context.Context, maxDead int) (nodes []Events, unanswered []string, err error)
-	// ChangeEventsOn calls Service.ChangeLocalEvents on the node c.Home.
-	ChangeEventsOn(ctx context.Context, c EventChange) (int, error)
-}
-
 // Events has the durable groups and the first dead letters, of one node or of all.
 type Events struct {
 	Receivers  []Receiver   `json:"receivers,omitempty"`
@@ -73,11 +65,10 @@ func (s *Service) LocalEvents(ctx context.Context, maxDead int) (out Events) {
 
 // AllEvents returns the groups of all nodes, and at most maxDead dead letters of each node.
 func (s *Service) AllEvents(ctx context.Context, maxDead int) (Events, error) {
-	cluster, ok := s.Clients.(EventNodes)
-	if !ok {
+	if s.Clients == nil {
 		return s.LocalEvents(ctx, maxDead), nil
 	}
-	nodes, unanswered, err := cluster.EventsOfNodes(ctx, maxDead)
+	nodes, unanswered, err := s.Clients.EventsOfNodes(ctx, maxDead)
 	all := joinEvents(nodes)
 	all.Unanswered = unanswered
 	return all, err
@@ -136,8 +127,8 @@ type EventChange struct {
 // ChangeEvents makes a change on the node that has the database. It returns the number of dead letters
 // that it has changed, which is 0 if the chosen letter does not exist any more.
 func (s *Service) ChangeEvents(ctx context.Context, c EventChange) (int, error) {
-	if cluster, ok := s.Clients.(EventNodes); ok && c.Home != "" {
-		return cluster.ChangeEventsOn(ctx, c)
+	if s.Clients != nil && c.Home != "" {
+		return s.Clients.ChangeEventsOn(ctx, c)
 	}
 	return s.ChangeLocalEvents(ctx, c)
 }
@@ -164,11 +155,11 @@ func (s *Service) ChangeLocalEvents(ctx context.Context, c EventChange) (changed
 
 // oneShard is a store with only the durable groups of one database.
 type oneShard struct {
-	mailstore.Store
+	mailstore.Served
 	name string
 }
 
 func (s oneShard) GroupSources() []mailstore.GroupSource {
 	isOther := func(source mailstore.GroupSource) bool { return source.Name != s.name }
-	return slices.DeleteFunc(slices.Clone(s.Store.GroupSources()), isOther)
+	return slices.DeleteFunc(slices.Clone(s.Served.GroupSources()), isOther)
 }

@@ -9,15 +9,13 @@ import (
 	"time"
 
 	"github.com/starling-mail/starling/internal/auth"
-	"github.com/starling-mail/starling/internal/base/optional"
 	"github.com/starling-mail/starling/mailbox"
 )
 
-// Connections lists and ends the connections of users on all nodes. Names of users are login
+// Connections reaches the clients, the logins and the durable groups of all nodes. Names of users are login
 // names, not aliases.
 //
-// Each method also returns the names of the nodes that did not answer, for example because they run
-// an older version.
+// The results name the nodes that did not answer.
 type Connections interface {
 	// Connections reports the selected connections in any order. Only connections with a login are
 	// included.
@@ -28,20 +26,32 @@ type Connections interface {
 	// new password. Each connection is counted only once, even if LoggedOut is called again.
 	// LoggedOut waits about a second for nodes that have not received the change yet.
 	LoggedOut(ctx context.Context, user string) (Ended, error)
-}
 
-// Lockouts tells which logins are delayed after wrong passwords. Service.Clients may implement it.
-type Lockouts interface {
 	// Lockouts returns the present delays of a user's logins on all nodes. If which.Address is set,
 	// it returns only those of clients with this address. The name in which.User is the one with
 	// which the user logs in: a login name or an alias.
 	Lockouts(ctx context.Context, which Selection) (list []auth.Lockout, unanswered []string, err error)
-}
-
-// Refusals tells why logins were refused. Service.Clients may implement it.
-type Refusals interface {
 	// Refusals returns the latest refused logins on all nodes, in any order.
 	Refusals(ctx context.Context) (list []auth.Refusal, unanswered []string, err error)
+	// Unlock lifts throttles on all nodes.
+	Unlock(ctx context.Context, which Selection) (Unlocked, error)
+	// EndConsoleLogins ends all console logins of a user on all nodes.
+	EndConsoleLogins(ctx context.Context, user string) error
+
+	// ReportUser collects what all nodes know about a user. It gets the user's normalised name, and the aliases of a local user. The lists of its
+	// result have any order.
+	ReportUser(ctx context.Context, user string, aliases []string) (UserReport, error)
+	// CheckMailboxes makes all nodes check the user's watched mailboxes on the server. It returns when
+	// a check without an answer would count as a problem.
+	CheckMailboxes(ctx context.Context, user string) error
+
+	// Rebalance hands clients over to other nodes, and reports each step.
+	Rebalance(ctx context.Context, rate int, report func(RebalanceStep)) error
+
+	// EventsOfNodes returns the result of Service.LocalEvents on each node that answers.
+	EventsOfNodes(ctx context.Context, maxDead int) (nodes []Events, unanswered []string, err error)
+	// ChangeEventsOn calls Service.ChangeLocalEvents on the node c.Home.
+	ChangeEventsOn(ctx context.Context, c EventChange) (int, error)
 }
 
 // A Selection selects connections. An empty field matches all connections.
@@ -164,12 +174,11 @@ func (o Disconnect) do(ctx context.Context, s *Service) (Ended, error) {
 	}
 	// First, because it makes the nodes forget cached passwords, which would open the console again.
 	ended, err := s.Clients.Disconnect(ctx, which)
-	console, ok := s.Clients.(optional.ConsoleLogins)
 	wholeUser := which.User != "" && which == Selection{User: which.User}
-	if !ok || !wholeUser {
+	if !wholeUser {
 		return ended, err
 	}
-	return ended, errors.Join(err, console.EndConsoleLogins(ctx, which.User))
+	return ended, errors.Join(err, s.Clients.EndConsoleLogins(ctx, which.User))
 }
 
 // CountLoggedOut counts the connections that ended because of the latest change to a user, see
@@ -205,24 +214,23 @@ type LockedOut struct {
 }
 
 func (o ListLockouts) do(ctx context.Context, s *Service) (out LockedOut, err error) {
-	all, ok := s.Clients.(Lockouts)
-	if !ok {
+	if s.Clients == nil {
 		return out, s.unlessRunning()
 	}
 	o.User, err = s.Names.Normalize(o.User)
 	if err != nil {
 		return out, err
 	}
-	out.Lockouts, out.Unanswered, err = all.Lockouts(ctx, o.Selection)
+	out.Lockouts, out.Unanswered, err = s.Clients.Lockouts(ctx, o.Selection)
 	return out, err
 }
 
 // Refusals returns the latest refused logins on all nodes, in any order.
 func (s *Service) Refusals(ctx context.Context) ([]auth.Refusal, []string, error) {
-	if all, ok := s.Clients.(Refusals); ok {
-		return all.Refusals(ctx)
+	if s.Clients == nil {
+		return nil, nil, s.unlessRunning()
 	}
-	return nil, nil, s.unlessRunning()
+	return s.Clients.Refusals(ctx)
 }
 
 // unlessRunning returns an error if no server is running.

@@ -47,7 +47,7 @@ type DeadChoice struct {
 // deadPage is the number of dead letters read at a time.
 const deadPage = 100
 
-func (s *Service) whole() mailstore.Store { return cmp.Or(s.Whole, s.Store) }
+func (s *Service) whole() mailstore.Served { return cmp.Or[mailstore.Served](s.Whole, s.Store) }
 
 func (s *Service) eventNames() *webhook.Names {
 	if s.EventNames != nil {

@@ -12,11 +12,7 @@ var _ importlog.Store = (*mail)(nil)
 
 // importLogsOf returns the records of the imports into an account.
 func importLogsOf(store mailstore.Store, account mailbox.AccountID) (importlog.Account, error) {
-	entries, ok := store.(mailstore.Entries)
-	if !ok {
-		return importlog.Account{}, &mailbox.Error{Kind: mailbox.Cannot, Op: "record imports", Text: "the store has no database"}
-	}
-	return importlog.Account{Entries: entries, ID: account}, nil
+	return importlog.Account{Entries: store, ID: account}, nil
 }
 
 type listImportParts struct {

@@ -8,10 +8,10 @@ import (
 
 	"github.com/emersion/go-imap/v2"
 
-	"github.com/starling-mail/starling/internal/base/optional"
 	"github.com/starling-mail/starling/internal/mailstore"
 	"github.com/starling-mail/starling/internal/mailstore/semantics"
 	"github.com/starling-mail/starling/internal/transfer"
+	"github.com/starling-mail/starling/internal/transfer/imapimport"
 	"github.com/starling-mail/starling/mailbox"
 )
 
@@ -27,7 +27,7 @@ type mail struct {
 func mailIn(store mailstore.Store) *mail { return &mail{s: &Service{Store: store}} }
 
 // Mail gives access to a user's mail.
-func (s *Service) Mail(ctx context.Context, user string) (transfer.Store, error) {
+func (s *Service) Mail(ctx context.Context, user string) (imapimport.Store, error) {
 	account, err := Do(ctx, s, accountOf{user})
 	if err != nil {
 		return nil, err
@@ -198,18 +198,10 @@ type raiseModSeq struct {
 }
 
 func (o raiseModSeq) do(ctx context.Context, s *Service) (None, error) {
-	store, ok := s.Store.(optional.ModSeqRaiser)
-	if !ok {
-		return None{}, &mailbox.Error{Kind: mailbox.Cannot, Op: "raise the mod-sequence", Text: "the store does not support this"}
-	}
-	return None{}, store.RaiseModSeq(ctx, o.Box, o.Least)
+	return None{}, s.Store.RaiseModSeq(ctx, o.Box, o.Least)
 }
 
-var (
-	_ optional.ModSeqRaiser   = (*mail)(nil)
-	_ optional.ChangeReader   = (*mail)(nil)
-	_ optional.MailboxRemover = (*mail)(nil)
-)
+var ()
 
 // RaiseModSeq serves transfer.RaiseModSeq.
 func (m *mail) RaiseModSeq(ctx context.Context, box mailbox.ID, least mailbox.ModSeq) error {

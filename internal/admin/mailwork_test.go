@@ -32,7 +32,7 @@ func newMailWorker(tb testing.TB, users int) *Service {
 		}
 	}
 	finder := imapserver.Finder{Store: store, Index: search.NewSearcher(store, nil, zerolog.Nop())}
-	return &Service{Store: store, ParseKeys: func(keys string, _ mailstore.Store) (MailQuery, error) {
+	return &Service{Store: store, ParseKeys: func(keys string, _ mailstore.Mail) (MailQuery, error) {
 		q, err := finder.Parse(keys)
 		if err != nil {
 			return nil, err
@@ -80,7 +80,7 @@ func TestMailWorkFailures(t *testing.T) {
 		t.Fatal(err)
 	}
 	broken, partly := users[5].Account, users[6].Account
-	m.ParseKeys = func(string, mailstore.Store) (MailQuery, error) {
+	m.ParseKeys = func(string, mailstore.Mail) (MailQuery, error) {
 		return func(_ context.Context, box mailstore.Info) (imap.UIDSet, error) {
 			switch box.Account {
 			case broken:
@@ -144,7 +144,7 @@ func TestWithdraw(t *testing.T) {
 		if err != nil {
 			t.Fatal(err)
 		}
-		m := &Service{Store: store, ParseKeys: func(string, mailstore.Store) (MailQuery, error) {
+		m := &Service{Store: store, ParseKeys: func(string, mailstore.Mail) (MailQuery, error) {
 			return func(context.Context, mailstore.Info) (imap.UIDSet, error) { return imap.UIDSetNum(1, 2), nil }, nil
 		}}
 		m.deliver(t, "one", "two")

@@ -7,7 +7,6 @@ import (
 	"slices"
 	"time"
 
-	"github.com/starling-mail/starling/internal/base/optional"
 	"github.com/starling-mail/starling/internal/mailstore"
 	"github.com/starling-mail/starling/internal/search"
 	"github.com/starling-mail/starling/mailbox"
@@ -30,11 +29,7 @@ type StoreFormat struct {
 }
 
 func (o StoreFormat) do(ctx context.Context, s *Service) (int, error) {
-	store, ok := s.Store.(optional.FormatChanger)
-	if !ok {
-		return 0, &mailbox.Error{Kind: mailbox.Cannot, Op: "change format", Text: "only a store in PostgreSQL has a choice of formats"}
-	}
-	return store.Format(ctx, o.To)
+	return s.Store.Format(ctx, o.To)
 }
 
 // BackUp adds a backup to a directory on the server's machine, see mailstore.Backuper. The directory is

@@ -4,7 +4,6 @@ import (
 	"context"
 
 	"github.com/starling-mail/starling/internal/admin/migrationplan"
-	"github.com/starling-mail/starling/internal/mailstore"
 	"github.com/starling-mail/starling/internal/proxy/placement"
 	"github.com/starling-mail/starling/mailbox"
 )
@@ -102,17 +101,15 @@ func (s *Service) checkRename(from, to string) error {
 
 // migrationNote restores the note that the user was migrated to the store, unless a later one exists.
 func (r *userRestorer) migrationNote(ctx context.Context) error {
-	from, hasNotes := r.from.(mailstore.Entries)
-	to, keepsNotes := r.to.(mailstore.Entries)
-	if !hasNotes || !keepsNotes || r.new.Name != r.old.Name {
+	if r.new.Name != r.old.Name {
 		return nil
 	}
-	notes, err := placement.ReadNotes(ctx, from)
+	notes, err := placement.ReadNotes(ctx, r.from)
 	saved := notes[r.old.Name]
 	if err != nil || saved.Place != placement.Local {
 		return err
 	}
-	return placement.ChangeNote(ctx, to, r.new.Name, func(note *placement.Note) {
+	return placement.ChangeNote(ctx, r.to, r.new.Name, func(note *placement.Note) {
 		if saved.At.After(note.At) {
 			*note = saved
 		}

@@ -5,7 +5,6 @@ import (
 	"fmt"
 	"iter"
 
-	"github.com/starling-mail/starling/internal/base/optional"
 	"github.com/starling-mail/starling/internal/mailstore"
 	"github.com/starling-mail/starling/internal/transfer"
 	"github.com/starling-mail/starling/mailbox"
@@ -99,10 +98,15 @@ func (c *mailboxCopier) read(ctx context.Context, messages []mailstore.Row) iter
 
 // omissionsOf returns the parts that a backup is known to lack, although it can be read without errors.
 func omissionsOf(backup mailstore.Store) []string {
-	if s, ok := backup.(optional.OmissionLister); ok {
+	if s, ok := backup.(OmissionLister); ok {
 		return s.Omissions()
 	}
 	return nil
+}
+
+// An OmissionLister is a backup that knows which parts it lacks. A restored database is none.
+type OmissionLister interface {
+	Omissions() []string
 }
 
 // damagedInBackup returns the error for a restore that is complete except for damaged messages, or

@@ -95,7 +95,7 @@ func TestRestoreUserSharedQuotas(t *testing.T) {
 	must(err)
 	u, err = s.Store.User(ctx, "ada")
 	must(err)
-	quotas, err := s.Store.SharedQuotasOf(ctx, u.Account)
+	_, quotas, err := s.Store.AllQuotas(ctx, u.Account)
 	must(err)
 	if len(quotas) != 1 || quotas[0].Name != "@family" {
 		t.Errorf("the user has the shared quotas %+v, want only @family", quotas)

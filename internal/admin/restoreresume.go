@@ -105,8 +105,7 @@ func (r *userRestorer) abort(ctx context.Context, cause error) error {
 	if !interrupted {
 		// A restore that has continued this one may still be running, or have ended.
 		mark, err := r.markOf(ctx, r.new.Account)
-		_, hasMarks := r.to.(mailstore.Entries)
-		if !hasMarks || mark != nil && !mark.Resumed {
+		if mark != nil && !mark.Resumed {
 			return errors.Join(cause, r.to.RemoveUser(ctx, r.new.Name), r.setMark(ctx, nil))
 		}
 		if mark == nil {
@@ -118,11 +117,7 @@ func (r *userRestorer) abort(ctx context.Context, cause error) error {
 
 // markOf returns the mark of an account, or nil.
 func (r *userRestorer) markOf(ctx context.Context, account mailbox.AccountID) (*restoreMark, error) {
-	entries, ok := r.to.(mailstore.Entries)
-	if !ok {
-		return nil, nil
-	}
-	list, err := entries.EntriesOf(ctx, restoreKind, account)
+	list, err := r.to.EntriesOf(ctx, restoreKind, account)
 	if err != nil || len(list) == 0 {
 		return nil, err
 	}
@@ -135,11 +130,7 @@ func (r *userRestorer) markOf(ctx context.Context, account mailbox.AccountID) (*
 
 // setMark marks the new account. Nil deletes the mark.
 func (r *userRestorer) setMark(ctx context.Context, mark *restoreMark) error {
-	entries, ok := r.to.(mailstore.Entries)
-	if !ok {
-		return nil
-	}
-	return entries.ChangeEntry(ctx, restoreKind, r.new.Account, "", func([]byte) ([]byte, []mailbox.Event, error) {
+	return r.to.ChangeEntry(ctx, restoreKind, r.new.Account, "", func([]byte) ([]byte, []mailbox.Event, error) {
 		if mark == nil {
 			return nil, nil, nil
 		}

@@ -133,15 +133,11 @@ func (r *userRestorer) run(ctx context.Context) error {
 
 // origin gives the new account the Origin of the old one.
 func (r *userRestorer) origin(ctx context.Context) error {
-	entries, ok := r.to.(mailstore.Entries)
-	if !ok {
-		return nil
-	}
 	origin, err := originOf(ctx, r.from, r.old.Account)
 	if err != nil && mailbox.KindOf(err) != mailbox.Corrupt {
 		return err
 	}
-	return setEntry(ctx, entries, originKind, r.new.Account, "", origin)
+	return setEntry(ctx, r.to, originKind, r.new.Account, "", origin)
 }
 
 // quota restores the user's own limits. If they cannot be read, the default ones apply.

@@ -4,7 +4,6 @@ import (
 	"context"
 	"time"
 
-	"github.com/starling-mail/starling/internal/base/optional"
 	"github.com/starling-mail/starling/mailbox"
 )
 
@@ -24,6 +23,9 @@ type Runner interface {
 	Drain(ctx context.Context, d Drain, report func(DrainStep)) error
 	// Admit ends a running Drain, or reverts a finished one: the server accepts clients again.
 	Admit(ctx context.Context) error
+	// AwaitEvents waits for a limited time until webhooks have got the events that no other node has, and
+	// reports changes of their number.
+	AwaitEvents(ctx context.Context, report func(events int64)) error
 	// Stop ends the server as SIGTERM does. It returns immediately.
 	Stop()
 
@@ -107,11 +109,9 @@ func (o Leave) each(ctx context.Context, s *Service, report func(DrainStep)) err
 	if err := o.Drain.each(ctx, s, report); err != nil {
 		return err
 	}
-	if sender, ok := s.Running.(optional.EventSender); ok {
-		err := sender.AwaitEvents(ctx, func(events int64) { report(DrainStep{Phase: DrainEvents, Events: events}) })
-		if err != nil {
-			return err
-		}
+	err := s.Running.AwaitEvents(ctx, func(events int64) { report(DrainStep{Phase: DrainEvents, Events: events}) })
+	if err != nil {
+		return err
 	}
 	s.Running.Stop()
 	return nil
@@ -141,14 +141,13 @@ type RebalanceStep struct {
 }
 
 func (o Rebalance) each(ctx context.Context, s *Service, report func(RebalanceStep)) error {
-	c, ok := s.Clients.(optional.Rebalancer[RebalanceStep])
-	if !ok || s.Members == nil {
+	if s.Clients == nil || s.Members == nil {
 		return &mailbox.Error{Kind: mailbox.Cannot, Op: "rebalance", Text: notInCluster}
 	}
 	if o.Rate < 0 || o.Rate > 10_000 {
 		return &mailbox.Error{Kind: mailbox.Cannot, Op: "rebalance", Text: "the rate must be between 1 and 10000"}
 	}
-	return c.Rebalance(ctx, o.Rate, report)
+	return s.Clients.Rebalance(ctx, o.Rate, report)
 }
 
 // A Keyring manages the cluster keys of the running server, both in memory and in the key file.

@@ -31,12 +31,8 @@ func (o Origin) do(ctx context.Context, s *Service) (string, error) {
 
 // originOf returns the recorded Origin of an account. Without one, and with an error, it returns the
 // account's own ID.
-func originOf(ctx context.Context, store mailstore.Store, account mailbox.AccountID) (string, error) {
-	entries, ok := store.(mailstore.Entries)
-	if !ok {
-		return account.String(), nil
-	}
-	list, err := entries.EntriesOf(ctx, originKind, account)
+func originOf(ctx context.Context, store mailstore.Entries, account mailbox.AccountID) (string, error) {
+	list, err := store.EntriesOf(ctx, originKind, account)
 	if err != nil || len(list) == 0 {
 		return account.String(), err
 	}
@@ -52,22 +48,18 @@ type LeftScripts struct {
 }
 
 func (o LeftScripts) do(ctx context.Context, s *Service) (map[string]string, error) {
-	entries, ok := s.Store.(mailstore.Entries)
-	if !ok {
-		return nil, nil
-	}
 	nobody := mailbox.AccountID{1} // entries need an account
 	for name, origin := range o.Add {
-		if err := setEntry(ctx, entries, leftScriptsKind, nobody, name, origin); err != nil {
+		if err := setEntry(ctx, s.Store, leftScriptsKind, nobody, name, origin); err != nil {
 			return nil, err
 		}
 	}
 	for _, name := range o.Remove {
-		if err := setEntry(ctx, entries, leftScriptsKind, nobody, name, ""); err != nil {
+		if err := setEntry(ctx, s.Store, leftScriptsKind, nobody, name, ""); err != nil {
 			return nil, err
 		}
 	}
-	list, err := entries.EntriesOf(ctx, leftScriptsKind, nobody)
+	list, err := s.Store.EntriesOf(ctx, leftScriptsKind, nobody)
 	left := make(map[string]string)
 	for _, e := range list {
 		left[e.Key] = string(e.Value)

@@ -30,7 +30,7 @@ type Service struct {
 	Store mailstore.Store
 	// Whole is Store together with the mail on backends. The commands for durable groups use it,
 	// since events may concern that mail. Whole is nil if there are no backends.
-	Whole mailstore.Store
+	Whole mailstore.Served
 	Names *auth.Normalizer
 	// EventNames are the names that the running server's webhooks use, or nil. Only they have the users of
 	// backends.
@@ -78,7 +78,7 @@ type Service struct {
 	OpenBackup func(ctx context.Context, folder string, at time.Time) (mailstore.Store, error)
 	// ParseKeys reads the search keys of a MailWork. The query reads mailboxes of the given store:
 	// the field Store, or its deleted messages. Errors are of kind Cannot.
-	ParseKeys func(keys string, store mailstore.Store) (MailQuery, error)
+	ParseKeys func(keys string, store mailstore.Mail) (MailQuery, error)
 	// RecordEffect serves ExplainMigration for a normalised name. It is nil without backends.
 	RecordEffect func(ctx context.Context, name string) (migrationplan.Effect, error)
 	// JustRemoved has the names of the users whom RemoveUser has removed within the last hour. It

@@ -4,7 +4,6 @@ import (
 	"context"
 	"net/netip"
 
-	"github.com/starling-mail/starling/internal/base/optional"
 	"github.com/starling-mail/starling/mailbox"
 )
 
@@ -30,13 +29,12 @@ func (o Unlock) do(ctx context.Context, s *Service) (Unlocked, error) {
 	if o == (Unlock{}) {
 		return Unlocked{}, &mailbox.Error{Kind: mailbox.Cannot, Op: op, Text: "a user or an address is required"}
 	}
-	all, ok := s.Clients.(optional.Unlocker[Selection, Unlocked])
-	if !ok {
+	if s.Clients == nil {
 		return Unlocked{}, &mailbox.Error{Kind: mailbox.Cannot, Op: op, Text: "no server is running here"}
 	}
 	which, err := s.selection(ctx, Selection{User: o.User, Address: o.Address})
 	if err != nil {
 		return Unlocked{}, err
 	}
-	return all.Unlock(ctx, which)
+	return s.Clients.Unlock(ctx, which)
 }

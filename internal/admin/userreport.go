@@ -7,23 +7,7 @@ import (
 	"slices"
 	"strings"
 	"time"
-
-	"github.com/starling-mail/starling/mailbox"
 )
-
-// UserReporter collects what all nodes know about a user. Service.Clients may implement it.
-type UserReporter interface {
-	// ReportUser gets the user's normalised name, and the aliases of a local user. The lists of its
-	// result have any order.
-	ReportUser(ctx context.Context, user string, aliases []string) (UserReport, error)
-}
-
-// MailboxChecker tests the connections that watch mailboxes. Service.Clients may implement it.
-type MailboxChecker interface {
-	// CheckMailboxes makes all nodes check the user's watched mailboxes on the server. It returns when
-	// a check without an answer would count as a problem.
-	CheckMailboxes(ctx context.Context, user string) error
-}
 
 // A UserReport has the facts that explain why a user's mail is late. Its texts come from clients
 // and servers, and must be escaped for output.
@@ -220,10 +204,6 @@ func (o ReportUser) do(ctx context.Context, s *Service) (UserReport, error) {
 	if err := s.unlessRunning(); err != nil {
 		return UserReport{}, err
 	}
-	reporter, ok := s.Clients.(UserReporter)
-	if !ok {
-		return UserReport{}, &mailbox.Error{Kind: mailbox.Cannot, Op: "report on a user", Text: "this server has no reports"}
-	}
 	name, err := s.Names.Normalize(o.User)
 	if err != nil {
 		return UserReport{}, err
@@ -232,12 +212,12 @@ func (o ReportUser) do(ctx context.Context, s *Service) (UserReport, error) {
 	if u, err := s.Store.User(ctx, name); err == nil { // it does not know the users of backends
 		name, aliases = u.Name, u.Aliases
 	}
-	if checker, ok := s.Clients.(MailboxChecker); ok && o.Check {
-		if err := checker.CheckMailboxes(ctx, name); err != nil {
+	if o.Check {
+		if err := s.Clients.CheckMailboxes(ctx, name); err != nil {
 			return UserReport{}, err
 		}
 	}
-	report, err := reporter.ReportUser(ctx, name, aliases)
+	report, err := s.Clients.ReportUser(ctx, name, aliases)
 	if err != nil {
 		return UserReport{}, err
 	}

@@ -5,9 +5,6 @@ import (
 	"encoding/json"
 	"maps"
 	"time"
-
-	"github.com/starling-mail/starling/internal/mailstore"
-	"github.com/starling-mail/starling/mailbox"
 )
 
 // A Watch is the state of an account on a backend that is watched without a client.
@@ -31,11 +28,7 @@ type WatchPosition struct {
 type ListWatches struct{}
 
 func (ListWatches) each(ctx context.Context, s *Service, report func(Watch)) error {
-	entries, ok := s.Store.(mailstore.Entries)
-	if !ok {
-		return &mailbox.Error{Kind: mailbox.Cannot, Op: "list watches", Text: "this kind of store has no watches"}
-	}
-	for e, err := range entries.EachEntry(ctx, "watch") {
+	for e, err := range s.Store.EachEntry(ctx, "watch") {
 		w := Watch{User: e.Key}
 		if err == nil {
 			err = json.Unmarshal(e.Value, &w)

@@ -35,7 +35,7 @@ type cache struct {
 	mu            sync.Mutex
 	generation    uint64 // increases with each removal
 	verified      *table[string, verified]
-	sourceVersion uint64 // the highest one of optional.VersionedSources so far
+	sourceVersion uint64 // the highest one of Sources.Version so far
 }
 
 type verified struct {

@@ -59,19 +59,11 @@ const (
 	Skipped Action = "skipped"
 )
 
-// A BatchStore is a UserStore that writes many users in one transaction, as mailstore.WriteUsers
-// does.
-type BatchStore interface {
-	UserStore
-	WriteUsers(ctx context.Context, list []mailbox.UserWrite) error
-}
-
 // Import adds and updates users. It writes nothing if dry is true, or if any user has a Fault. It
 // checks each user against the store, but not against the other users of the list. So the caller
 // must make sure that no name occurs twice (see Listing.Names).
 func (s *Service) Import(ctx context.Context, users []ListedUser, existing Existing, dry bool) ([]Listing, error) {
-	store, ok := s.store.(BatchStore)
-	if !ok || !slices.Contains([]Existing{FailExisting, SkipExisting, UpdateExisting}, existing) {
+	if !slices.Contains([]Existing{FailExisting, SkipExisting, UpdateExisting}, existing) {
 		return nil, &mailbox.Error{Kind: mailbox.Cannot, Op: "import users"}
 	}
 	listings := make([]Listing, len(users))
@@ -101,7 +93,7 @@ func (s *Service) Import(ctx context.Context, users []ListedUser, existing Exist
 	if err := s.hashSecrets(ctx, writes, secrets); err != nil {
 		return nil, err
 	}
-	return listings, store.WriteUsers(ctx, writes)
+	return listings, s.store.WriteUsers(ctx, writes)
 }
 
 // hashSecrets gives each write the hash of its secret, if that is in plain text. A user who has this

@@ -7,8 +7,6 @@ import (
 	"strings"
 	"sync"
 	"time"
-
-	"github.com/starling-mail/starling/internal/base/optional"
 )
 
 // A Refusal is a series of refused logins with the same name, address and reason.
@@ -72,7 +70,7 @@ func (r *refusals) add(c Credentials, address netip.Addr, reason string, err err
 }
 
 func refusalText(reason string, err error) string {
-	if answer, ok := errors.AsType[optional.ServerAnswer](err); ok {
+	if answer, ok := errors.AsType[ServerAnswer](err); ok {
 		return answer.ServerText()
 	}
 	if refusal, ok := errors.AsType[*RefusedError](err); ok {
@@ -93,4 +91,11 @@ func (a *Authenticator) Refusals() []Refusal {
 		list = append(list, *r)
 	}
 	return list
+}
+
+// A ServerAnswer is an error with the answer of the server that has refused a login. The Authenticator
+// keeps the answer for administrators.
+type ServerAnswer interface {
+	error
+	ServerText() string
 }

@@ -60,10 +60,6 @@ func (s *Service) Rename(ctx context.Context, name, to string, keep bool) (Renam
 // rest.
 func (s *Service) RenameDomain(ctx context.Context, from, to string, keep, dry bool) (renamed []Renamed, err error) {
 	const op = "rename domain"
-	store, ok := s.store.(BatchStore)
-	if !ok {
-		return nil, &mailbox.Error{Kind: mailbox.Cannot, Op: op}
-	}
 	from, err = s.domain(from)
 	if err != nil {
 		return nil, err
@@ -78,7 +74,7 @@ func (s *Service) RenameDomain(ctx context.Context, from, to string, keep, dry b
 	if err := s.distinct(ctx, "", []string{"x" + to}); err != nil { // checks the letters of the domain
 		return nil, err
 	}
-	users, err := store.UserList(ctx)
+	users, err := s.store.UserList(ctx)
 	if err != nil {
 		return nil, err
 	}
@@ -113,7 +109,7 @@ func (s *Service) RenameDomain(ctx context.Context, from, to string, keep, dry b
 		return renamed, nil
 	}
 	for batch := range slices.Chunk(writes, renameBatch) {
-		if err := store.WriteUsers(ctx, batch); err != nil {
+		if err := s.store.WriteUsers(ctx, batch); err != nil {
 			return nil, err
 		}
 	}

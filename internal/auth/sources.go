@@ -6,7 +6,6 @@ import (
 	"net/netip"
 	"time"
 
-	"github.com/starling-mail/starling/internal/base/optional"
 	"github.com/starling-mail/starling/internal/base/pause"
 	"github.com/starling-mail/starling/mailbox"
 )
@@ -29,28 +28,28 @@ type Sources interface {
 	// right, but not with the client's address remote, and ErrDisabled or
 	// ErrExpired if a source refuses the user in spite of the right password.
 	Verify(ctx context.Context, remote netip.Addr, name, password string) (mailbox.User, error)
-}
 
-// ProtocolSources are Sources whose answers can depend on the way in which a client logs in.
-type ProtocolSources interface {
-	Sources
-	// For returns the sources for logins with c.Protocol, c.Port, c.Attempt and c.Peer.
+	// For returns the sources for logins with c.Protocol, c.Port, c.Attempt and c.Peer, on which the answers
+	// can depend.
 	For(c Credentials) Sources
+
+	// Version returns a number that grows when the sources notice a change of their own, such as of a file.
+	Version() uint64
 }
 
 // noticeSourceChanges drops the cached logins that a change of the sources may have made invalid.
 func (a *Authenticator) noticeSourceChanges() {
-	if sources, ok := a.o.Sources.(optional.VersionedSources); ok {
-		a.cache.setSourceVersion(sources.Version())
+	if a.o.Sources != nil {
+		a.cache.setSourceVersion(a.o.Sources.Version())
 	}
 }
 
 // sourcesFor returns the sources for a login. There must be some.
 func (a *Authenticator) sourcesFor(c Credentials) Sources {
-	if s, ok := a.o.Sources.(ProtocolSources); ok {
-		return s.For(c)
+	if a.o.Sources == nil {
+		return nil
 	}
-	return a.o.Sources
+	return a.o.Sources.For(c)
 }
 
 // usersFor returns the users who may log in as c does.

@@ -274,3 +274,9 @@ func TestAliasesShareTheThrottle(t *testing.T) {
 		}
 	})
 }
+
+func (s *fakeSources) For(Credentials) Sources { return s }
+func (*fakeSources) Version() uint64           { return 0 }
+
+func (s refusingSources) For(Credentials) Sources  { return s }
+func (s *changingSources) For(Credentials) Sources { return s }

@@ -13,7 +13,6 @@ import (
 	"github.com/emersion/go-imap/v2"
 
 	"github.com/starling-mail/starling/internal/auth"
-	"github.com/starling-mail/starling/internal/base/optional"
 	"github.com/starling-mail/starling/internal/frontend/gate"
 	"github.com/starling-mail/starling/internal/mailstore"
 	"github.com/starling-mail/starling/mailbox"
@@ -65,19 +64,15 @@ var errNoUser = &mailbox.Error{Kind: mailbox.NonExistent, Op: "recipient", Text:
 
 // resolveAsWritten is resolveIn for the sender's spelling of the domain.
 func (s *Server) resolveAsWritten(ctx context.Context, envelope trace, address string, candidates []auth.Recipient) (recipient, error) {
-	store, hasRoutes := s.o.Store.(optional.RoutingStore[auth.Recipient])
-	if !hasRoutes {
-		return s.search(ctx, address, candidates)
-	}
 	if err := gate.Enter(ctx, candidates[0].Name); err != nil { // waits until the records are known
 		return recipient{}, err
 	}
-	candidates = store.Narrow(candidates)
+	candidates = s.o.Store.Narrow(candidates)
 	r, err := s.search(ctx, address, candidates)
 	if err != nil {
 		return recipient{}, err
 	}
-	objection := store.CheckFallback(candidates, r.name, r.route != nil)
+	objection := s.o.Store.CheckFallback(candidates, r.name, r.route != nil)
 	if objection == nil {
 		return r, nil
 	}
@@ -112,10 +107,8 @@ func (s *Server) search(ctx context.Context, address string, candidates []auth.R
 		}
 		return localRecipient(address, r, c)
 	}
-	if store, ok := s.o.Store.(optional.DeferringStore); ok {
-		if err := store.DeferUnknown(ctx, address); err != nil {
-			return recipient{}, err
-		}
+	if err := s.o.Store.DeferUnknown(ctx, address); err != nil {
+		return recipient{}, err
 	}
 	return recipient{}, errNoUser
 }

@@ -246,3 +246,14 @@ func (s *testServer) client(t *testing.T) *smtp.Client {
 	}
 	return c
 }
+
+func (d *fakeDraft) Memory() int64 { return d.Size() }
+
+func (*fakeStore) Narrow(candidates []auth.Recipient) []auth.Recipient { return candidates }
+func (*fakeStore) CheckFallback([]auth.Recipient, string, bool) error  { return nil }
+func (*fakeStore) DeferUnknown(context.Context, string) error          { return nil }
+
+func (f *fakeStore) CheckStored(ctx context.Context, name string) error {
+	_, err := f.User(ctx, name)
+	return err
+}

@@ -19,6 +19,7 @@ import (
 	"github.com/starling-mail/starling/internal/mailstore"
 	"github.com/starling-mail/starling/internal/mailstore/sqlite"
 	"github.com/starling-mail/starling/internal/testsupport/emptystore"
+	"github.com/starling-mail/starling/internal/testsupport/fakes"
 	"github.com/starling-mail/starling/mailbox"
 )
 
@@ -26,7 +27,7 @@ import (
 func TestBlobFolderGone(t *testing.T) {
 	dir := t.TempDir()
 	store, _ := realStore(t, dir)
-	c := newTestServer(t, func(o *Options) { o.Store = store }).client(t)
+	c := newTestServer(t, func(o *Options) { o.Store = fakes.LocalDelivery{Store: store} }).client(t)
 	if err := os.Rename(filepath.Join(dir, "blobs"), filepath.Join(dir, "unmounted")); err != nil {
 		t.Fatal(err)
 	}
@@ -51,7 +52,7 @@ func (s blobless) Receive(context.Context, io.Reader, int64) (mailstore.Draft, e
 func TestBlobErrorsRefuseNoAddress(t *testing.T) {
 	store, _ := realStore(t, t.TempDir())
 	for _, kind := range []mailbox.Kind{mailbox.NonExistent, mailbox.Cannot} {
-		c := newTestServer(t, func(o *Options) { o.Store = blobless{store, kind} }).client(t)
+		c := newTestServer(t, func(o *Options) { o.Store = blobless{fakes.LocalDelivery{Store: store}, kind} }).client(t)
 		if got := send(t, c, "", largeMail, crowd[0])[crowd[0]]; got != "451 4.3.0" {
 			t.Errorf("%v: %q", kind, got)
 		}
@@ -130,11 +131,12 @@ func TestFaultAtEachStep(t *testing.T) {
 	var mu sync.Mutex
 	var step func() bool
 	c := newTestServer(t, func(o *Options) {
-		o.Store = faultyStore{store, func() bool {
+		step := func() bool {
 			mu.Lock()
 			defer mu.Unlock()
 			return step()
-		}}
+		}
+		o.Store = fakes.LocalDelivery{Store: faultyStore{store, step}}
 	}).client(t)
 	for _, fault := range []string{"failure", "deletion", "crash"} {
 		for at := range steps * len(crowd) {

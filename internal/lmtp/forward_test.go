@@ -246,3 +246,8 @@ func TestDetailElsewhere(t *testing.T) {
 		t.Errorf("got %+v and %v, want the route, with the detail lists", got, err)
 	}
 }
+
+func (s onlyBob) CheckStored(ctx context.Context, name string) error {
+	_, err := s.User(ctx, name)
+	return err
+}

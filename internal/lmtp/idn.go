@@ -10,7 +10,6 @@ import (
 	"golang.org/x/net/idna"
 
 	"github.com/starling-mail/starling/internal/auth"
-	"github.com/starling-mail/starling/internal/base/optional"
 	"github.com/starling-mail/starling/internal/frontend/gate"
 	"github.com/starling-mail/starling/internal/mailstore"
 	"github.com/starling-mail/starling/mailbox"
@@ -56,17 +55,14 @@ func domainSpellings(domain string) []string {
 
 // searchLocal is search without routes to other servers, whose users count as unknown.
 func (s *Server) searchLocal(ctx context.Context, address string, forms []auth.Recipient) (recipient, error) {
-	store, hasRoutes := s.o.Store.(optional.RoutingStore[auth.Recipient])
-	if hasRoutes {
-		forms = store.Narrow(forms)
-	}
+	forms = s.o.Store.Narrow(forms)
 	for _, form := range slices.Concat(forms, catchAll(forms)) {
 		if err := gate.Enter(ctx, form.Name); err != nil {
 			return recipient{}, err
 		}
 		r, err := s.findDerived(ctx, form.Name)
-		if err == nil && hasRoutes {
-			err = store.CheckFallback(forms, form.Name, false)
+		if err == nil {
+			err = s.o.Store.CheckFallback(forms, form.Name, false)
 		}
 		switch {
 		case mailbox.KindOf(err) == mailbox.NonExistent:
@@ -87,18 +83,9 @@ func (s *Server) findDerived(ctx context.Context, name string) (mailstore.Recipi
 	domain := name[strings.LastIndexByte(name, '@')+1:]
 	isUnicode := utf8.RuneCountInString(domain) < len(domain)
 	if isUnicode {
-		if err := s.checkStored(ctx, name); err != nil {
+		if err := s.o.Store.CheckStored(ctx, name); err != nil {
 			return mailstore.Recipient{}, err
 		}
 	}
 	return s.o.Find(ctx, name)
-}
-
-// checkStored returns nil if the store has an account or alias with this name.
-func (s *Server) checkStored(ctx context.Context, name string) error {
-	if store, ok := s.o.Store.(optional.SourcedStore); ok {
-		return store.CheckStored(ctx, name)
-	}
-	_, err := s.o.Store.User(ctx, name)
-	return err
 }

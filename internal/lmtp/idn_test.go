@@ -108,3 +108,8 @@ func TestUnicodeSpellingWithPlainStore(t *testing.T) {
 		}
 	}
 }
+
+func (s namedStore) CheckStored(ctx context.Context, name string) error {
+	_, err := s.User(ctx, name)
+	return err
+}

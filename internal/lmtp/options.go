@@ -26,8 +26,24 @@ import (
 // ErrElsewhere is the cause of an error of Store.User if another server keeps the user's mail.
 var ErrElsewhere = errors.New("another mail server keeps the mail of this user: deliver it there")
 
-// A Store has the methods of mailstore.Store that delivery needs.
+// A Store has the mail of the local users, and knows where addresses belong.
 type Store interface {
+	LocalStore
+	// Narrow returns the forms of an address that may be tried, which is at least one.
+	Narrow(candidates []auth.Recipient) []auth.Recipient
+	// CheckFallback returns a temporary error if mail must not go to the account that the search
+	// has found under this name.
+	CheckFallback(candidates []auth.Recipient, name string, onBackend bool) error
+	// CheckStored returns nil if the store has an account or alias with this name. Otherwise it
+	// returns the error that Options.Find would return if no source knew the name. It creates no account.
+	CheckStored(ctx context.Context, name string) error
+	// DeferUnknown is called for a valid address that has no user. It returns a temporary error if a
+	// mistake of the operator may be the cause.
+	DeferUnknown(ctx context.Context, address string) error
+}
+
+// A LocalStore has the methods of mailstore.Store that delivery needs.
+type LocalStore interface {
 	auth.Directory
 	Lookup(ctx context.Context, account mailbox.AccountID, name string) (mailstore.Info, error)
 	List(ctx context.Context, account mailbox.AccountID) ([]mailstore.Info, error)

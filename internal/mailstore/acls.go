@@ -42,7 +42,7 @@ func Parent(ctx context.Context, s Mailboxes, account mailbox.AccountID, name st
 // InheritRights gives all users the same rights on a new mailbox as on its Parent, and makes \Seen
 // private if it is private there. The function grants returns the rights on a mailbox. The result
 // tells whether there were any.
-func InheritRights(ctx context.Context, s Mailboxes, acls ACLs, created *Info, grants func(mailbox.ID) []mailbox.Grant) (bool, error) {
+func InheritRights(ctx context.Context, s Mail, acls ACLs, created *Info, grants func(mailbox.ID) []mailbox.Grant) (bool, error) {
 	parent, err := Parent(ctx, s, created.Account, created.Name)
 	if mailbox.KindOf(err) == mailbox.NonExistent {
 		return false, nil
@@ -50,8 +50,8 @@ func InheritRights(ctx context.Context, s Mailboxes, acls ACLs, created *Info, g
 	if err != nil {
 		return false, err
 	}
-	if p, ok := s.(PrivateSeen); ok && parent.PrivateSeen {
-		if err := p.SetPrivateSeen(ctx, created.ID, true); err != nil {
+	if parent.PrivateSeen {
+		if err := s.SetPrivateSeen(ctx, created.ID, true); err != nil {
 			return false, err
 		}
 	}

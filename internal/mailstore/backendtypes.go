@@ -100,3 +100,10 @@ type BadAnswer struct{ Err error }
 func (e BadAnswer) Error() string { return e.Err.Error() }
 
 func (e BadAnswer) Unwrap() error { return e.Err }
+
+// A ConnectError is among the causes of an error if the backend cannot be connected to. A backend that
+// refuses a connection by a response, or that refuses or delays a login, causes none.
+type ConnectError interface {
+	error
+	CannotConnect()
+}

@@ -3,6 +3,7 @@ package mailstore
 import (
 	"context"
 	"io"
+	"iter"
 
 	"github.com/emersion/go-imap/v2"
 
@@ -21,6 +22,14 @@ func (Defaults) EndLogin(mailbox.AccountID) {}
 
 // Watch returns nil, because the store publishes all changes.
 func (Defaults) Watch(mailbox.ID) (stop func()) { return nil }
+
+// ForMailbox returns ctx, because the store needs no credential.
+func (Defaults) ForMailbox(ctx context.Context, _ mailbox.AccountID, _ mailbox.ID) (_ context.Context, ok bool) {
+	return ctx, true
+}
+
+// Format returns an error of kind Cannot.
+func (Defaults) Format(context.Context, int) (int, error) { return 0, errNoFormats }
 
 // MoveAccount returns an error of kind Cannot.
 func (Defaults) MoveAccount(context.Context, mailbox.AccountID, string, func(MoveReport)) error {
@@ -42,6 +51,8 @@ func (Defaults) BackupChecked(string, bool) error { return errNoBackups }
 var (
 	errNoShards  = &mailbox.Error{Kind: mailbox.Cannot, Op: "find shard", Text: "this store has no shards"}
 	errNoBackups = &mailbox.Error{Kind: mailbox.Cannot, Op: "back up", Text: "back up this kind of store with its own tools"}
+	errNoFormats = &mailbox.Error{Kind: mailbox.Cannot, Op: "change format", Text: "only a store in PostgreSQL has a choice of formats"}
+	errNoCleanup = &mailbox.Error{Kind: mailbox.Cannot, Op: "resume cleanup", Text: "this node has no store"}
 	errNoCheck   = &mailbox.Error{Kind: mailbox.Cannot, Op: "check store", Text: "this node stores no mail, so there is nothing to check"}
 	errNoMail    = &mailbox.Error{Kind: mailbox.NonExistent, Op: "use store", Text: "this server has no mail of its own"}
 	// errNoMailbox is also the answer for a backend's mailbox that the node has forgotten.
@@ -60,13 +71,23 @@ const emptyCursor Cursor = "none"
 
 // The methods are documented in the interfaces that are parts of Store.
 
-func (Empty) Ready(context.Context) error    { return nil }
-func (Empty) Maintain(context.Context) error { return nil }
-func (Empty) Close() error                   { return nil }
-func (Empty) Trouble() string                { return "" }
-func (Empty) Stats() Stats                   { return Stats{} }
+func (Empty) Ready(context.Context) error { return nil }
+func (Empty) Close() error                { return nil }
+func (Empty) Trouble() string             { return "" }
+func (Empty) Stats() Stats                { return Stats{} }
 
 func (Empty) Check(context.Context, CheckOptions, func(Finding)) error { return errNoCheck }
+
+func (Empty) Erase(context.Context) (remains []string, err error) { return nil, nil }
+func (Empty) ResumeCleanup(context.Context) error                 { return errNoCleanup }
+
+func (Empty) EntriesOf(context.Context, string, mailbox.AccountID) ([]Entry, error) { return nil, nil }
+func (Empty) EachEntry(context.Context, string) iter.Seq2[Entry, error] {
+	return func(yield func(Entry, error) bool) { yield(Entry{}, errNoRoom) }
+}
+func (Empty) ChangeEntry(context.Context, string, mailbox.AccountID, string, EntryChange) error {
+	return errNoRoom
+}
 
 func (Empty) GroupSources() []GroupSource             { return nil }
 func (Empty) FeedEnd(context.Context) (Cursor, error) { return emptyCursor, nil }
@@ -77,8 +98,9 @@ func (Empty) ReadFeed(_ context.Context, after Cursor, _ int) ([]mailbox.Event, 
 	return nil, emptyCursor, nil
 }
 
-func (Empty) User(context.Context, string) (mailbox.User, error) { return mailbox.User{}, errNoMail }
-func (Empty) UserList(context.Context) ([]mailbox.User, error)   { return nil, nil }
+func (Empty) User(context.Context, string) (mailbox.User, error)   { return mailbox.User{}, errNoMail }
+func (Empty) Recipient(context.Context, string) (Recipient, error) { return Recipient{}, errNoMail }
+func (Empty) UserList(context.Context) ([]mailbox.User, error)     { return nil, nil }
 func (Empty) AddUser(context.Context, mailbox.User, []NewMailbox) (mailbox.User, error) {
 	return mailbox.User{}, errNoRoom
 }
@@ -127,15 +149,21 @@ func (Empty) MailboxList(context.Context) (map[mailbox.AccountID][]MailboxSummar
 	return nil, nil
 }
 func (Empty) SharedQuotaList(context.Context) ([]mailbox.SharedQuota, error) { return nil, nil }
-func (Empty) SharedQuotasOf(context.Context, mailbox.AccountID) ([]mailbox.SharedQuota, error) {
-	return nil, errNoMail
-}
 func (Empty) SetSharedQuota(context.Context, string, mailbox.SharedQuotaChange) error {
 	return errNoRoom
 }
 func (Empty) RemoveSharedQuota(context.Context, string) error { return errNoMail }
 
 func (Empty) List(context.Context, mailbox.AccountID) ([]Info, error) { return nil, errNoMail }
+func (Empty) ListName(context.Context, mailbox.AccountID, string) ([]Info, error) {
+	return nil, errNoMail
+}
+func (Empty) ListBelow(context.Context, mailbox.AccountID, string) ([]Info, error) {
+	return nil, errNoMail
+}
+func (Empty) ListLevel(context.Context, mailbox.AccountID, string) ([]Info, error) {
+	return nil, errNoMail
+}
 func (Empty) Lookup(context.Context, mailbox.AccountID, string) (Info, error) {
 	return Info{}, errNoMail
 }
@@ -152,6 +180,7 @@ func (Empty) ChangesSince(context.Context, mailbox.ID, mailbox.ModSeq) (*mailbox
 func (Empty) ClaimRecent(context.Context, mailbox.ID, imap.UID) (imap.UID, error) {
 	return 0, errNoMailbox
 }
+func (Empty) RaiseModSeq(context.Context, mailbox.ID, mailbox.ModSeq) error { return errNoMailbox }
 func (Empty) AdoptUIDs(context.Context, mailbox.ID, uint32, imap.UID) error { return errNoMailbox }
 func (Empty) SetPrivateSeen(context.Context, mailbox.ID, bool) error        { return errNoMailbox }
 func (Empty) Unseen(context.Context, mailbox.ID, mailbox.AccountID) (uint32, error) {

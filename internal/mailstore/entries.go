@@ -17,7 +17,7 @@ type Entry struct {
 	Value   []byte // not empty
 }
 
-// Entries are implemented by the stores with a database.
+// Entries is the part of a store that keeps entries.
 type Entries interface {
 	// EntriesOf returns the entries of one kind and account, sorted by key.
 	EntriesOf(ctx context.Context, kind string, account mailbox.AccountID) ([]Entry, error)

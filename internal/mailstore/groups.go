@@ -147,3 +147,13 @@ type GroupSource struct {
 
 // A GroupSourcer lists the databases of a store. A node without mail of its own has none.
 type GroupSourcer interface{ GroupSources() []GroupSource }
+
+// An IdentifiedDatabase is the Groups of a database that all nodes must share. An embedded store is none.
+type IdentifiedDatabase interface {
+	Identity(context.Context) (string, error)
+}
+
+// A MissingShardLister is a source of groups that knows the shards which the configuration lacks.
+type MissingShardLister interface {
+	MissingShards() []string
+}

@@ -140,3 +140,24 @@ type PrivateSeen interface {
 	// Unseen returns the number of messages in a mailbox that a guest sees without \Seen.
 	Unseen(ctx context.Context, box mailbox.ID, guest mailbox.AccountID) (uint32, error)
 }
+
+// A NameLister describes some names without reading all mailboxes.
+type NameLister interface {
+	// ListName returns a part of the result of List: at least the entry with this valid name, one
+	// mailbox below it and one subscribed name below it, as far as they exist. Of the entries below
+	// the name, only the name is reliable, and that one has an ID and one is subscribed.
+	ListName(ctx context.Context, account mailbox.AccountID, name string) ([]Info, error)
+
+	// ListBelow returns a part of the result of List: at least all entries below this valid name.
+	ListBelow(ctx context.Context, account mailbox.AccountID, parent string) ([]Info, error)
+
+	// ListLevel returns a part of the result of List: at least what ListName returns for each name
+	// directly below parent, which is valid, or empty for the top level.
+	ListLevel(ctx context.Context, account mailbox.AccountID, parent string) ([]Info, error)
+}
+
+// A ModSeqRaiser lets a copied mailbox continue above the mod-sequences that clients know from another server.
+type ModSeqRaiser interface {
+	// RaiseModSeq gives a mailbox at least this mod-sequence.
+	RaiseModSeq(ctx context.Context, box mailbox.ID, least mailbox.ModSeq) error
+}

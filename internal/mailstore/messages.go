@@ -13,6 +13,8 @@ import (
 // A Draft is a received and parsed message that is in no mailbox yet. The caller of Receive must
 // call Discard once, even after an Append. Discard then frees only the data that no mailbox needs.
 type Draft interface {
+	// Memory returns an upper bound of the bytes that the draft keeps in memory.
+	Memory() int64
 	Size() int64
 	Discard()
 }

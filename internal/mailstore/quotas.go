@@ -30,9 +30,6 @@ type SharedQuotas interface {
 	// SharedQuotaList returns all shared quotas, sorted by name.
 	SharedQuotaList(ctx context.Context) ([]mailbox.SharedQuota, error)
 
-	// SharedQuotasOf returns the shared quotas that apply to an account, sorted by name.
-	SharedQuotasOf(ctx context.Context, account mailbox.AccountID) ([]mailbox.SharedQuota, error)
-
 	// SetSharedQuota changes the shared quota with this name. If there is none, SetSharedQuota
 	// first creates one without limits. The error is of kind Cannot if mailbox.CheckSharedQuota
 	// refuses the name. A limit of mailbox.KeepLimit stays as it is.

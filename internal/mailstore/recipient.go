@@ -13,7 +13,7 @@ type Recipient struct {
 	Room  bool         // the account has room for a small message; false: not known
 }
 
-// A RecipientFinder is a store that prepares a delivery with one request to its database.
+// A RecipientFinder prepares a delivery with one request to the database.
 type RecipientFinder interface {
 	// Recipient finds a user by name or alias, or returns an error of kind NonExistent.
 	Recipient(ctx context.Context, name string) (Recipient, error)

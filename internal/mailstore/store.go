@@ -23,53 +23,81 @@ import (
 	"github.com/starling-mail/starling/mailbox"
 )
 
-// A Store keeps accounts, mailboxes and messages. All stores have all methods, so a store that wraps
-// another one embeds it and replaces some methods. If a store lacks a feature, the method returns an
-// error of kind Cannot (see Defaults). If only some accounts lack it, Traits tells.
-// With optional interfaces, each wrapper would hide those that it does not repeat.
+// A Store is a built-in store with all its parts. Only the node and package admin need the whole. All stores
+// have all methods, so a store that wraps another one embeds it and replaces some methods. If a store lacks
+// a feature, the method returns an error of kind Cannot (see Defaults).
 type Store interface {
-	// Mail
+	Served
+	Entries
+	Operation
+}
+
+// Served are the parts that serve clients and listeners. Package routed adds the accounts on backends to them.
+type Served interface {
+	Mail
+	Accounts
+	Events
+	Sessions
+	// Ready returns nil, or the reason why the store cannot serve now.
+	Ready(ctx context.Context) error
+	// Close waits for the changes in progress and closes the store.
+	Close() error
+}
+
+// Mail is the part of a store with mailboxes and messages.
+type Mail interface {
 	Mailboxes
+	NameLister
 	UIDAdopter
+	ModSeqRaiser
 	PrivateSeen
 	Annotator
 	Messages
 	Replacer
 	Keeper
 	Indexes
+}
 
-	// Users
+// Accounts is the part of a store with users, their rights and their quotas.
+type Accounts interface {
 	Users
 	UserBatcher
 	RemovedUsers
+	RecipientFinder
 	URLKeeper
 	ACLs
 	Quotas
 	SharedQuotas
 	QuotaReader
+}
 
-	// Events
+// Events is the part of a store that keeps events for other nodes and for durable groups.
+type Events interface {
 	Feed
 	GroupSourcer
+}
 
-	// Accounts on other servers
+// Sessions is the part of a store that concerns accounts on backends, which exist only while clients use
+// them. Built-in stores take it from Defaults.
+type Sessions interface {
 	Distinguisher
 	Logins
 	Watched
+	// ForMailbox returns a context for work on a mailbox that belongs to no client. The result ok is false
+	// if the mailbox is on a backend, and no login can read it now.
+	ForMailbox(ctx context.Context, account mailbox.AccountID, box mailbox.ID) (_ context.Context, ok bool)
+}
 
-	// Operation
+// Operation is the part of a store for administrators and monitoring.
+type Operation interface {
 	Inventory
 	Checker
 	Backuper
 	AccountMover
+	Eraser
+	FormatChanger
 	Meter
 	Troubled
-	// Maintain runs the periodic maintenance now. It deletes data whose retention is over.
-	Maintain(ctx context.Context) error
-	// Ready returns nil, or the reason why the store cannot serve now.
-	Ready(ctx context.Context) error
-	// Close waits for the changes in progress and closes the store.
-	Close() error
 }
 
 // Publish receives the committed events of one store, in order. It must not wait for clients or

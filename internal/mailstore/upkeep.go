@@ -110,3 +110,17 @@ type Troubled interface {
 	// on the disk". The text is empty if everything works. Trouble returns immediately.
 	Trouble() string
 }
+
+// An Eraser deletes the remains of deleted mail, which otherwise happens in the background.
+type Eraser interface {
+	// Erase removes the text of deleted mail from the store's files now. It describes what remains.
+	Erase(ctx context.Context) (remains []string, err error)
+	// ResumeCleanup lets a cleanup continue that has stopped itself.
+	ResumeCleanup(ctx context.Context) error
+}
+
+// A FormatChanger may have a choice of formats for large messages.
+type FormatChanger interface {
+	// Format returns the format. If to is not 0, it first changes the format.
+	Format(ctx context.Context, to int) (int, error)
+}

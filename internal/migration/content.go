@@ -152,7 +152,7 @@ func readResponse(responses *imapclient.Messages, wanted map[imap.UID]messageRef
 	return f(m, text.Reader())
 }
 
-func readFromStore(ctx context.Context, store localStore, list []messageRef, f textReader) error {
+func readFromStore(ctx context.Context, store imapimport.Store, list []messageRef, f textReader) error {
 	infos, err := store.List(ctx)
 	if err != nil {
 		return err

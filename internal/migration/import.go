@@ -60,7 +60,7 @@ func keepsInboxPrefix(source, target inventory) bool {
 
 // trim removes the mailboxes and messages of target that source does not have, and copies the subscriptions.
 // Mail that has reached the store since target was read stays.
-func trim(ctx context.Context, store localStore, source, target []imapimport.Mailbox) error {
+func trim(ctx context.Context, store imapimport.Store, source, target []imapimport.Mailbox) error {
 	originals := byLocalName(source)
 	copies := byLocalName(target)
 	infos, err := store.List(ctx)
@@ -105,7 +105,7 @@ var (
 )
 
 // trimMailbox removes the messages of checked that original does not have. Both may be nil.
-func trimMailbox(ctx context.Context, store localStore, info mailstore.Info, original, checked *imapimport.Mailbox) error {
+func trimMailbox(ctx context.Context, store imapimport.Store, info mailstore.Info, original, checked *imapimport.Mailbox) error {
 	if info.ID.IsZero() { // only a subscription
 		return nil
 	}

@@ -17,7 +17,7 @@ import (
 
 // A fakeStore has one mailbox with one message. It only records changes and reads of messages.
 type fakeStore struct {
-	localStore
+	imapimport.Store
 	info  mailstore.Info
 	calls []string
 }

@@ -15,8 +15,8 @@ import (
 
 	"github.com/emersion/go-imap/v2"
 
-	"github.com/starling-mail/starling/internal/base/optional"
 	"github.com/starling-mail/starling/internal/transfer"
+	"github.com/starling-mail/starling/internal/transfer/imapimport"
 	"github.com/starling-mail/starling/mailbox"
 )
 
@@ -65,7 +65,7 @@ func (l *lab) placeWithPort(suffix string) *site {
 
 // mirror copies INBOX as the guide's copier does: it moves other messages to keptName, and fails if the
 // target has used a UID already.
-func mirror(t *testing.T, from, to localStore) error {
+func mirror(t *testing.T, from, to imapimport.Store) error {
 	ctx := t.Context()
 	source, target := mailboxNamed(t, from, mailbox.Inbox), mailboxNamed(t, to, mailbox.Inbox)
 	kept := mailboxNamed(t, to, keptName)
@@ -94,5 +94,5 @@ func mirror(t *testing.T, from, to localStore) error {
 		must(t, appendTo(ctx, to, target.ID, transfer.Message{UID: source.Counts.UIDNext - 1}, []byte("\r\n")))
 		must(t, to.Remove(ctx, target.ID, imap.UIDSetNum(source.Counts.UIDNext-1)))
 	}
-	return to.(optional.ModSeqRaiser).RaiseModSeq(ctx, target.ID, max(source.ModSeq, target.ModSeq)+100)
+	return to.RaiseModSeq(ctx, target.ID, max(source.ModSeq, target.ModSeq)+100)
 }

@@ -14,6 +14,7 @@ import (
 	"github.com/starling-mail/starling/internal/admin/migrationplan"
 	"github.com/starling-mail/starling/internal/proxy/placement"
 	"github.com/starling-mail/starling/internal/transfer"
+	"github.com/starling-mail/starling/internal/transfer/imapimport"
 	"github.com/starling-mail/starling/mailbox"
 )
 
@@ -79,7 +80,7 @@ func TestCopyOfEarlierReleaseWithOtherChanges(t *testing.T) {
 }
 
 // fileFirst moves the first message of INBOX to another mailbox.
-func fileFirst(t *testing.T, store localStore, name string) {
+func fileFirst(t *testing.T, store imapimport.Store, name string) {
 	inbox := mailboxNamed(t, store, mailbox.Inbox)
 	m := readMail(t, store, inbox.ID)[0]
 	must(t, appendTo(t.Context(), store, mailboxNamed(t, store, name).ID, transfer.Message{Received: m.Received}, m.text))
@@ -109,7 +110,7 @@ func TestMailFiledDuringCopy(t *testing.T) {
 				}
 				lists := mailboxNamed(t, source, "Lists")
 				must(t, target.AdoptUIDs(t.Context(), mailboxNamed(t, target, "Lists").ID, lists.UIDValidity, 1))
-				for _, store := range []localStore{source, target} {
+				for _, store := range []imapimport.Store{source, target} {
 					must(t, appendTo(t.Context(), store, mailboxNamed(t, store, "Lists").ID, transfer.Message{Received: m.Received}, m.text))
 				}
 				return err

@@ -26,6 +26,7 @@ import (
 	"github.com/starling-mail/starling/internal/status"
 	"github.com/starling-mail/starling/internal/testsupport/rawclient"
 	"github.com/starling-mail/starling/internal/transfer"
+	"github.com/starling-mail/starling/internal/transfer/imapimport"
 	"github.com/starling-mail/starling/mailbox"
 )
 
@@ -124,11 +125,11 @@ func (s *site) replaceUser(name string) {
 	s.addUser(name)
 }
 
-func (s *site) mail(user string) localStore {
+func (s *site) mail(user string) imapimport.Store {
 	s.t.Helper()
 	mail, err := s.Admin().Mail(s.t.Context(), user)
 	must(s.t, err)
-	return mail.(localStore)
+	return mail
 }
 
 // login returns a client that the caller must close.
@@ -194,7 +195,7 @@ func (s *site) problemsOf(user string) (kinds []status.Kind) {
 }
 
 // mailboxNamed returns a mailbox, and creates it if necessary.
-func mailboxNamed(t *testing.T, store localStore, name string) mailstore.Info {
+func mailboxNamed(t *testing.T, store imapimport.Store, name string) mailstore.Info {
 	t.Helper()
 	boxes, err := store.List(t.Context())
 	must(t, err)
@@ -216,7 +217,7 @@ func (m storedMail) subject() string {
 	return string(regexp.MustCompile(`Subject: (\w+)`).FindSubmatch(m.text)[1])
 }
 
-func readMail(t *testing.T, store localStore, box mailbox.ID) (list []storedMail) {
+func readMail(t *testing.T, store imapimport.Store, box mailbox.ID) (list []storedMail) {
 	t.Helper()
 	for row, err := range store.Rows(t.Context(), box, 1) {
 		must(t, err)
@@ -231,7 +232,7 @@ func readMail(t *testing.T, store localStore, box mailbox.ID) (list []storedMail
 	return list
 }
 
-func appendTo(ctx context.Context, store localStore, box mailbox.ID, m transfer.Message, text []byte) error {
+func appendTo(ctx context.Context, store imapimport.Store, box mailbox.ID, m transfer.Message, text []byte) error {
 	m.Body = bytes.NewReader(text)
 	_, err := store.Append(ctx, box, func(yield func(transfer.Message, error) bool) { yield(m, nil) })
 	return err

@@ -238,7 +238,7 @@ func (a *account) addToKept(ctx context.Context, saved []savedMail) (*LateMail, 
 	return &LateMail{Mailbox: name, Messages: len(saved), UIDs: uids.String()}, nil
 }
 
-func addToKeptInStore(ctx context.Context, store localStore, saved []savedMail) (*LateMail, error) {
+func addToKeptInStore(ctx context.Context, store imapimport.Store, saved []savedMail) (*LateMail, error) {
 	box, err := findOrCreate(ctx, store, keptName)
 	if err != nil {
 		return nil, err
@@ -261,7 +261,7 @@ func addToKeptInStore(ctx context.Context, store localStore, saved []savedMail) 
 	return &LateMail{Mailbox: keptName, Messages: len(saved), UIDs: uids.String()}, nil
 }
 
-func findOrCreate(ctx context.Context, store localStore, name string) (mailstore.Info, error) {
+func findOrCreate(ctx context.Context, store imapimport.Store, name string) (mailstore.Info, error) {
 	infos, err := store.List(ctx)
 	if err != nil {
 		return mailstore.Info{}, err

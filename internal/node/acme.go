@@ -14,6 +14,8 @@ import (
 	"github.com/starling-mail/starling/internal/certificates"
 	"github.com/starling-mail/starling/internal/certificates/acme"
 	"github.com/starling-mail/starling/internal/config"
+	"github.com/starling-mail/starling/internal/mailstore/postgres"
+	"github.com/starling-mail/starling/internal/mailstore/sharded"
 	"github.com/starling-mail/starling/internal/network/cafile"
 	"github.com/starling-mail/starling/mailbox"
 )
@@ -140,3 +142,8 @@ func (r acmeRecord) Update(ctx context.Context, change func(old []byte) ([]byte,
 	}
 	return err
 }
+
+var (
+	_ sharedFiles = (*postgres.Store)(nil)
+	_ sharedFiles = (*sharded.Store)(nil)
+)

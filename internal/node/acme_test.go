@@ -20,7 +20,6 @@ import (
 	"github.com/starling-mail/starling/e2e/testhost"
 	"github.com/starling-mail/starling/internal/certificates/acme"
 	"github.com/starling-mail/starling/internal/config"
-	"github.com/starling-mail/starling/internal/mailstore"
 	"github.com/starling-mail/starling/internal/testsupport/testwait"
 	"github.com/starling-mail/starling/mailbox"
 )
@@ -42,7 +41,7 @@ func TestACMELifeCycle(t *testing.T) {
 
 // busyDatabase has shared files, which another node is changing.
 type busyDatabase struct {
-	mailstore.Store
+	localStore
 	sharedFiles
 }
 

@@ -233,3 +233,13 @@ func sourceWarnings(c *config.Config) (list []string) {
 	}
 	return list
 }
+
+// An ignoredFieldLister is a source of users that may have fields which Starling ignores.
+type ignoredFieldLister interface {
+	Ignored() []string
+}
+
+var (
+	_ ignoredFieldLister = (*source.SQL)(nil)
+	_ ignoredFieldLister = (*source.PasswdFile)(nil)
+)

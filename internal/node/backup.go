@@ -7,6 +7,7 @@ import (
 
 	"github.com/rs/zerolog"
 
+	"github.com/starling-mail/starling/internal/admin"
 	"github.com/starling-mail/starling/internal/config"
 	"github.com/starling-mail/starling/internal/mailstore"
 	"github.com/starling-mail/starling/internal/mailstore/cleanup"
@@ -60,3 +61,5 @@ func openRestored(ctx context.Context, file string) (mailstore.Store, error) {
 	opener := storeOpener{base: newBase(c, zerolog.Nop()), restored: true}
 	return opener.openPostgres(ctx, c)
 }
+
+var _ admin.OmissionLister = (*sqlite.BackupStore)(nil)

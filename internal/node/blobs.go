@@ -123,9 +123,6 @@ func openS3(ctx context.Context, c *config.S3, log zerolog.Logger) (blob.Store, 
 // A bucket is a blob store for which package postgres saves requests.
 type bucket struct{ *s3.Store }
 
-// Remote marks the type for package postgres.
-func (bucket) Remote() {}
-
 func s3Options(c *config.S3) s3.Options {
 	return s3.Options{
 		Insecure:    !c.TLS,

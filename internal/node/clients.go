@@ -94,14 +94,12 @@ func (s *Server) unlockHere(ctx context.Context, user string, network netip.Pref
 	return out
 }
 
-// adminClients implements admin.Connections with all its optional methods.
+// adminClients implements admin.Connections.
 type adminClients struct {
 	*connections.Cluster
 	*connections.Reporter
 	server *Server
 }
-
-var _ admin.EventNodes = adminClients{}
 
 // newAdminClients returns admin.Service.Clients. director may be nil.
 func (s *Server) newAdminClients(director admin.Director) adminClients {
@@ -116,7 +114,7 @@ func (s *Server) newAdminClients(director admin.Director) adminClients {
 	return adminClients{Cluster: s.connections, Reporter: reporter, server: s}
 }
 
-// CheckMailboxes implements admin.MailboxChecker.
+// CheckMailboxes implements admin.Connections.
 func (c adminClients) CheckMailboxes(ctx context.Context, user string) error {
 	if c.server.upstreams == nil {
 		return nil

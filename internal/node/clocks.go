@@ -49,7 +49,7 @@ func (s *Server) compareClocks() {
 }
 
 func (s *Server) clockFacts() (f status.ClockFacts) {
-	for _, c := range cleaners(s.local) {
+	for _, c := range s.local.Cleaners() {
 		if seen := c.LastSeenAhead(time.Now()); seen.After(f.LastSeenAhead) {
 			f.LastSeenAhead = seen
 		}

@@ -4,8 +4,8 @@ import (
 	"context"
 	"sync"
 
-	"github.com/starling-mail/starling/internal/base/optional"
 	"github.com/starling-mail/starling/internal/mailstore"
+	"github.com/starling-mail/starling/internal/mailstore/postgres"
 )
 
 // databaseIdentities returns status.StoreFacts.Identities.
@@ -14,7 +14,7 @@ func (s *Server) databaseIdentities(ctx context.Context) map[string]string {
 	var mu sync.Mutex
 	var asking sync.WaitGroup
 	for i, source := range s.local.GroupSources() {
-		database, ok := source.Groups.(optional.IdentifiedDatabase)
+		database, ok := source.Groups.(mailstore.IdentifiedDatabase)
 		if !ok {
 			continue
 		}
@@ -39,9 +39,11 @@ func (s *Server) databaseIdentities(ctx context.Context) map[string]string {
 // missingShards returns the shards that have accounts, but are not in the configuration.
 func missingShards(store mailstore.Store) []string {
 	for _, source := range store.GroupSources() {
-		if shard, ok := source.Groups.(optional.MissingShardLister); ok {
+		if shard, ok := source.Groups.(mailstore.MissingShardLister); ok {
 			return shard.MissingShards()
 		}
 	}
 	return nil
 }
+
+var _ mailstore.IdentifiedDatabase = (*postgres.Store)(nil)

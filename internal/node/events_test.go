@@ -83,12 +83,12 @@ users = ["ada"]
 
 // leaseOrder is a store that reports the name of a group after each request for its lease.
 type leaseOrder struct {
-	mailstore.Store
+	mailstore.Served
 	asked chan string
 }
 
 func (s leaseOrder) GroupSources() []mailstore.GroupSource {
-	list := s.Store.GroupSources()[:1]
+	list := s.Served.GroupSources()[:1]
 	list[0].Groups = reportedLeases{list[0].Groups, s.asked}
 	return list
 }

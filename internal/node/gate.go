@@ -31,7 +31,13 @@ func (r routes) LeftStore(user string) bool { return r.PlacementOf(user).Place.U
 func (n *clusterStage) openGate() {
 	known := make(chan struct{})
 	n.gate = gate.New(routes{n.director, known}, n.frontends.UsesStorage)
-	n.notes = coordinator.NewNotes(coordinator.NotesOptions{Store: n.local, Director: n.director, Proxy: n.proxy, Log: n.log})
+	n.notes = coordinator.NewNotes(coordinator.NotesOptions{
+		Store:    n.local,
+		Entries:  n.entries(),
+		Director: n.director,
+		Proxy:    n.proxy,
+		Log:      n.log,
+	})
 	n.audit = coordinator.NewAudit(coordinator.AuditOptions{
 		Config:   n.config.Load,
 		Names:    n.names,

@@ -7,8 +7,7 @@ import (
 
 	"github.com/starling-mail/starling/internal/base/textfile"
 	"github.com/starling-mail/starling/internal/config"
-	"github.com/starling-mail/starling/internal/mailstore"
-	"github.com/starling-mail/starling/internal/mailstore/cleanup"
+	"github.com/starling-mail/starling/internal/mailstore/sqlite"
 	"github.com/starling-mail/starling/internal/status"
 )
 
@@ -16,18 +15,10 @@ import (
 // of an MTA.
 const deferralWindow = 10 * time.Minute
 
-// cleaners returns the parts of a store that decide about deleting: one for each database.
-func cleaners(store mailstore.Store) []*cleanup.Cleaner {
-	if s, ok := store.(cleanerLister); ok {
-		return s.Cleaners()
-	}
-	return nil
-}
-
 // clockHasJumped reports whether a database of the store distrusts the clock.
-func clockHasJumped(store mailstore.Store) bool {
+func clockHasJumped(store localStore) bool {
 	now := time.Now()
-	for _, c := range cleaners(store) {
+	for _, c := range store.Cleaners() {
 		if !c.Now(now).Equal(now) {
 			return true
 		}
@@ -37,7 +28,7 @@ func clockHasJumped(store mailstore.Store) bool {
 
 // hazards returns the signs of an operator's mistake or of lost mail.
 func (n *eventStage) hazards() (list []status.Hazard) {
-	for _, c := range cleaners(n.local) {
+	for _, c := range n.local.Cleaners() {
 		for _, p := range c.Problems() {
 			list = append(list, status.Hazard{
 				Kind:    status.CleanupStopped,
@@ -116,3 +107,10 @@ func isUnreadable(fault error) bool {
 	_, unreadable := errors.AsType[*fs.PathError](fault)
 	return unreadable
 }
+
+// A damagedLogLister is a store that sets damaged write-ahead logs aside.
+type damagedLogLister interface {
+	DamagedLogs() []string
+}
+
+var _ damagedLogLister = (*sqlite.Store)(nil)

@@ -8,7 +8,6 @@ import (
 
 	"github.com/starling-mail/starling/internal/admin"
 	"github.com/starling-mail/starling/internal/base/pause"
-	"github.com/starling-mail/starling/internal/mailstore"
 	"github.com/starling-mail/starling/mailbox"
 )
 
@@ -21,7 +20,7 @@ const (
 
 // awaitLock repeats open while another process has the data directory, for up to LockTimeout. It does
 // not wait for a server that answers on the control socket.
-func awaitLock(ctx context.Context, log zerolog.Logger, socket string, open func() (mailstore.Store, error)) (mailstore.Store, error) {
+func awaitLock(ctx context.Context, log zerolog.Logger, socket string, open func() (localStore, error)) (localStore, error) {
 	store, err := open()
 	if mailbox.KindOf(err) != mailbox.InUse {
 		return store, err

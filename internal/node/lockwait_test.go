@@ -10,7 +10,6 @@ import (
 
 	"github.com/rs/zerolog"
 
-	"github.com/starling-mail/starling/internal/mailstore"
 	"github.com/starling-mail/starling/mailbox"
 )
 
@@ -37,7 +36,7 @@ func TestAwaitLock(t *testing.T) {
 				start := time.Now()
 				ctx, cancel := context.WithTimeout(t.Context(), test.stopAfter)
 				defer cancel()
-				_, err := awaitLock(ctx, zerolog.Nop(), socket, func() (mailstore.Store, error) {
+				_, err := awaitLock(ctx, zerolog.Nop(), socket, func() (localStore, error) {
 					if time.Since(start) < test.lockedFor {
 						return nil, inUse
 					}

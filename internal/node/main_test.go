@@ -10,6 +10,8 @@ import (
 	"github.com/rs/zerolog"
 
 	"github.com/starling-mail/starling/internal/config"
+	"github.com/starling-mail/starling/internal/mailstore/blob"
+	"github.com/starling-mail/starling/internal/mailstore/cleanup"
 	"github.com/starling-mail/starling/internal/mailstore/memory"
 	"github.com/starling-mail/starling/internal/testsupport/emptystore"
 )
@@ -85,7 +87,13 @@ func startQuiet(t *testing.T, c *config.Config) (*Server, func()) {
 
 // bareNode returns a Node that has only its base, and an empty store.
 func bareNode(c *config.Config, log zerolog.Logger) *Node {
-	local := memory.New(memory.Options{}).Open(memory.Node{})
+	local := memoryStore{memory.New(memory.Options{}).Open(memory.Node{})}
 	store := &storeStage{base: newBase(c, log), local: local, lastLogins: newLastLogins(local, log)}
 	return &Node{eventStage: &eventStage{clusterStage: &clusterStage{storeStage: store}}}
 }
+
+// A memoryStore is a localStore without blobs and cleaners.
+type memoryStore struct{ *memory.Store }
+
+func (memoryStore) Blobs() blob.Stats            { return blob.Stats{} }
+func (memoryStore) Cleaners() []*cleanup.Cleaner { return nil }

@@ -7,7 +7,6 @@ import (
 
 	"github.com/starling-mail/starling/internal/admin/migrationplan"
 	"github.com/starling-mail/starling/internal/config"
-	"github.com/starling-mail/starling/internal/mailstore"
 	"github.com/starling-mail/starling/internal/migration/coordinator"
 	"github.com/starling-mail/starling/internal/proxy/placement"
 	"github.com/starling-mail/starling/internal/status"
@@ -44,15 +43,14 @@ func (n *storeStage) explainMissing(ctx context.Context, name string, record pla
 // wasDeleted reports whether the store has had a migrated user, and has the name no longer. The note about
 // the migration proves the former: it outlives the account, and an earlier backup or another store lacks it.
 func (n *storeStage) wasDeleted(ctx context.Context, record placement.Record) (bool, error) {
-	entries, keepsNotes := n.local.(mailstore.Entries)
-	if !keepsNotes || record.Migration.HasClaim() {
+	if !n.hasDatabase() || record.Migration.HasClaim() {
 		return false, nil
 	}
 	_, err := n.local.User(ctx, record.User)
 	if mailbox.KindOf(err) != mailbox.NonExistent { // perhaps only a login source lacks the user
 		return false, err
 	}
-	note, err := placement.ReadNote(ctx, entries, record.User)
+	note, err := placement.ReadNote(ctx, n.local, record.User)
 	if err != nil {
 		return false, err
 	}

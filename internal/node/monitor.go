@@ -95,8 +95,8 @@ func (s *Server) metricSources() monitor.Sources {
 		Backup:  s.local.BackupState,
 		Trouble: s.local.Trouble,
 	}
-	if b, ok := s.local.(blobCounter); ok {
-		out.Blobs = b.Blobs
+	if s.hasDatabase() {
+		out.Blobs = s.local.Blobs
 	}
 	if s.member != nil {
 		out.Cluster = s.member.Stats

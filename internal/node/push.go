@@ -13,7 +13,6 @@ import (
 	"github.com/starling-mail/starling/internal/events/durable"
 	"github.com/starling-mail/starling/internal/events/push"
 	"github.com/starling-mail/starling/internal/events/webhook"
-	"github.com/starling-mail/starling/internal/mailstore"
 	"github.com/starling-mail/starling/internal/network/clientconn"
 	"github.com/starling-mail/starling/internal/proxy/upstream"
 	"github.com/starling-mail/starling/mailbox"
@@ -21,8 +20,8 @@ import (
 
 // newPush returns the service for devices, or nil if it is not configured.
 func (n *storeStage) newPush(c *config.Config) *push.Service {
-	entries, ok := n.local.(mailstore.Entries)
-	if !ok || !c.Push.Enabled() {
+	entries := n.entries()
+	if entries == nil || !c.Push.Enabled() {
 		return nil
 	}
 	o := push.Options{

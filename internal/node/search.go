@@ -109,3 +109,9 @@ func (n *storeStage) newSearchEngine(c *config.Config) (*opensearch.Index, error
 		Request:   int(o.Request),
 	})
 }
+
+// imapserver finds these methods by type assertions.
+var (
+	_ mailstore.LearningSearcher   = (*search.Memory)(nil)
+	_ mailstore.AttachmentSearcher = (*search.Searcher)(nil)
+)

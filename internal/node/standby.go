@@ -23,3 +23,8 @@ func missingStandbys(store mailstore.Store) []string {
 	}
 	return nil
 }
+
+var (
+	_ replicatedStore = (*postgres.Store)(nil)
+	_ replicatedStore = (*sharded.Store)(nil)
+)

@@ -7,8 +7,6 @@ import (
 	"time"
 
 	"github.com/rs/zerolog"
-
-	"github.com/starling-mail/starling/internal/mailstore"
 )
 
 // TestFailoverSettingsReachStore covers the settings of docs/guides/failover.md.
@@ -24,7 +22,7 @@ func TestFailoverSettingsReachStore(t *testing.T) {
 	}
 }
 
-type storeWithoutStandby struct{ mailstore.Store }
+type storeWithoutStandby struct{ localStore }
 
 func (storeWithoutStandby) MissingStandbys() []string { return []string{"eu"} }
 

@@ -13,7 +13,6 @@ import (
 	"github.com/starling-mail/starling/internal/admin/sievescripts"
 	"github.com/starling-mail/starling/internal/certificates"
 	"github.com/starling-mail/starling/internal/config"
-	"github.com/starling-mail/starling/internal/mailstore"
 )
 
 // Options are the parts of a server's setup that are not in its configuration.
@@ -147,11 +146,11 @@ func Start(ctx context.Context, c *config.Config, o Options) (_ *Server, err err
 // be nil.
 func awaitStoreStage(ctx context.Context, b *base, c *config.Config, shared *SharedStore) (*storeStage, error) {
 	opener := storeOpener{base: b}
-	open := func() (mailstore.Store, error) {
+	open := func() (localStore, error) {
 		if shared != nil {
 			return shared.open(ctx, opener, c)
 		}
-		return awaitLock(ctx, b.log, c.Server.ControlSocket, func() (mailstore.Store, error) {
+		return awaitLock(ctx, b.log, c.Server.ControlSocket, func() (localStore, error) {
 			return opener.open(ctx, c)
 		})
 	}

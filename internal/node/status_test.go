@@ -92,7 +92,7 @@ secret = "whsec_MDEyMzQ1Njc4OTAxMjM0NTY3ODkwMTIzNDU2Nzg5"
 
 // An unreadyStore answers Ready by a function.
 type unreadyStore struct {
-	mailstore.Store
+	mailstore.Served
 	ready func() error
 }
 

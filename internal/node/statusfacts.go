@@ -129,9 +129,7 @@ func (s *Server) addCounters(f *status.Facts) {
 	store := s.local.Stats()
 	n.Commits = store.Commits
 	n.StoreOutages = store.Errors[mailbox.Unavailable] + store.Errors[mailbox.Unknown]
-	if b, ok := s.local.(blobCounter); ok {
-		n.StoreOutages += b.Blobs().Errors
-	}
+	n.StoreOutages += s.local.Blobs().Errors
 	n.StoreFaults = store.Errors[mailbox.Corrupt] + store.Errors[mailbox.Other] + bus.Panics
 
 	if s.sources == nil {

@@ -10,6 +10,8 @@ import (
 	"github.com/starling-mail/starling/internal/config"
 	"github.com/starling-mail/starling/internal/events/push"
 	"github.com/starling-mail/starling/internal/mailstore"
+	"github.com/starling-mail/starling/internal/mailstore/blob"
+	"github.com/starling-mail/starling/internal/mailstore/cleanup"
 	"github.com/starling-mail/starling/internal/proxy"
 	"github.com/starling-mail/starling/internal/proxy/oauth/grant"
 	"github.com/starling-mail/starling/internal/search/opensearch"
@@ -20,7 +22,7 @@ import (
 // that a subcommand needs while no server runs.
 type storeStage struct {
 	*base
-	local       mailstore.Store // the local users and their mail
+	local       localStore // the local users and their mail
 	names       *auth.Normalizer
 	hasher      *auth.Hasher
 	loginMemory *sharedlogins.Memory // of the logins on all nodes
@@ -37,7 +39,7 @@ type storeStage struct {
 
 // newStoreStage opens the local store with open. The error is of kind mailbox.InUse if another
 // process has opened the store.
-func newStoreStage(b *base, c *config.Config, open func() (mailstore.Store, error)) (*storeStage, error) {
+func newStoreStage(b *base, c *config.Config, open func() (localStore, error)) (*storeStage, error) {
 	names, err := newNormalizer(c, b.config.Load)
 	if err != nil {
 		return nil, err
@@ -67,12 +69,11 @@ func newStoreStage(b *base, c *config.Config, open func() (mailstore.Store, erro
 	if err != nil {
 		return nil, errors.Join(err, local.Close())
 	}
-	entries, _ := local.(mailstore.Entries) // nil if the store has no database
 	n.proxy = proxy.New(proxy.Options{
 		Config:  b.config.Load,
 		Names:   names,
 		Sources: n.sources,
-		Entries: entries,
+		Entries: n.entries(),
 		Stages:  &b.frontends.Stages,
 		Log:     b.log,
 
@@ -103,4 +104,27 @@ func (n *storeStage) close(context.Context) error {
 	n.uses.wait()
 	n.lastLogins.write()
 	return errors.Join(err, n.local.Close())
+}
+
+// A localStore is the built-in store of a node, or a lockedNone.
+type localStore interface {
+	mailstore.Store
+	// Blobs counts the use of the blobs that have large messages.
+	Blobs() blob.Stats
+	// Cleaners returns the cleaners without whose consent the store deletes no data.
+	Cleaners() []*cleanup.Cleaner
+}
+
+// hasDatabase is false if the node has no store.
+func (n *storeStage) hasDatabase() bool {
+	_, isNone := n.local.(*lockedNone)
+	return !isNone
+}
+
+// entries returns nil if the node has no store.
+func (n *storeStage) entries() mailstore.Entries {
+	if !n.hasDatabase() {
+		return nil
+	}
+	return n.local
 }

@@ -60,7 +60,7 @@ const firstListTimeout = 5 * time.Second
 func newWatches(n *eventStage, c *config.Config) *watches {
 	w := &watches{n: n, wake: make(chan struct{}, 1)}
 	w.ctx, w.stop = context.WithCancel(context.Background())
-	w.entries, _ = n.local.(mailstore.Entries)
+	w.entries = n.entries()
 	w.logins.Store(new(map[string]watchLogin))
 	w.Watcher = mailwatch.New(mailwatch.Options{
 		Store:       n.upstreams,

@@ -30,7 +30,10 @@ const batch = 64
 const maxRepairs = 100
 
 // A Store has the messages and their index.
-type Store interface{ mailstore.Store }
+type Store interface {
+	mailstore.Mail
+	mailstore.Events
+}
 
 // Options of an Indexer.
 type Options struct {

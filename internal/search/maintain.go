@@ -65,7 +65,7 @@ func (m *Maintainer) Status(ctx context.Context, box mailbox.ID) (Status, error)
 
 // Waiting returns the number of messages with UIDs above done and below next. It may be much lower
 // than the number of these UIDs: a restored backup continues with UIDs far above the old ones.
-func Waiting(ctx context.Context, store mailstore.Store, box mailbox.ID, done, next imap.UID) (int, error) {
+func Waiting(ctx context.Context, store mailstore.Mail, box mailbox.ID, done, next imap.UID) (int, error) {
 	if next <= 1 || done >= next-1 {
 		return 0, nil
 	}

@@ -28,9 +28,9 @@ const DefaultBudget = 64 << 20
 const DefaultCompareRate = defaults.TrackerCompareRate
 
 // A Source is the part of mailstore.Store that trackers use. The methods are documented there.
-// Trackers also use mailstore.Watched, if the Source implements it.
 type Source interface {
 	mailstore.ChangeReader
+	mailstore.Watched
 	ClaimRecent(ctx context.Context, box mailbox.ID, upTo imap.UID) (imap.UID, error)
 	Page(ctx context.Context, box mailbox.ID, uids imap.UIDSet, fields mailstore.Fields, limit int, p *mailstore.Page) error
 }
@@ -182,8 +182,8 @@ func (s *Set) acquire(box mailbox.ID) (*tracker, error) {
 		s.trackers[box] = t
 	}
 	t.users++
-	if store, ok := s.Store.(mailstore.Watched); ok && t.users == 1 {
-		t.stop = store.Watch(box)
+	if t.users == 1 {
+		t.stop = s.Store.Watch(box)
 		if t.stop != nil {
 			t.markStale()
 		}

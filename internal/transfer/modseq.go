@@ -8,7 +8,6 @@ import (
 	"path/filepath"
 	"time"
 
-	"github.com/starling-mail/starling/internal/base/optional"
 	"github.com/starling-mail/starling/internal/mailstore"
 	"github.com/starling-mail/starling/mailbox"
 )
@@ -32,14 +31,10 @@ func RaiseModSeq(ctx context.Context, store Store, box mailstore.Info, known mai
 	if box.ModSeq >= known+modSeqReserve/2 && known <= maxKnownModSeq {
 		return nil
 	}
-	raiser, ok := store.(optional.ModSeqRaiser)
-	switch {
-	case !ok:
-		return &mailbox.Error{Kind: mailbox.Cannot, Op: op, Text: "the store does not support this"}
-	case known > maxKnownModSeq:
+	if known > maxKnownModSeq {
 		return &mailbox.Error{Kind: mailbox.Cannot, Op: op, Text: "the value of the other server is too high"}
 	}
-	return raiser.RaiseModSeq(ctx, box.ID, known+modSeqReserve)
+	return store.RaiseModSeq(ctx, box.ID, known+modSeqReserve)
 }
 
 // The header of dovecot.index.log, in version 1.3.

@@ -26,6 +26,8 @@ type Store interface {
 	// support it.
 	AdoptUIDs(ctx context.Context, box mailbox.ID, validity uint32, next imap.UID) error
 
+	mailstore.ModSeqRaiser
+
 	// Append adds all messages or none, and returns their UIDs. It reads each Body to its end
 	// before it requests the next message. If messages yields an error, Append adds nothing and
 	// returns this error.

@@ -23,6 +23,7 @@ import (
 	"github.com/starling-mail/starling/e2e/testhost"
 	"github.com/starling-mail/starling/internal/auth"
 	"github.com/starling-mail/starling/internal/auth/saslsocket"
+	"github.com/starling-mail/starling/internal/testsupport/fakes"
 	"github.com/starling-mail/starling/mailbox"
 )
 
@@ -181,7 +182,9 @@ func serveNoStore(t *testing.T, path string) {
 	})
 }
 
-type noStore struct{}
+type noStore struct {
+	fakes.PlainLogins
+}
 
 func (noStore) Mechanisms() []string { return auth.Mechanisms() }
 

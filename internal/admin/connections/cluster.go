@@ -125,7 +125,7 @@ func (c *Cluster) Connections(ctx context.Context, which admin.Selection, report
 	})
 }
 
-// Lockouts implements admin.Lockouts.
+// Lockouts implements admin.Connections.
 func (c *Cluster) Lockouts(ctx context.Context, which admin.Selection) (list []auth.Lockout, unanswered []string, err error) {
 	unanswered, err = c.Each(ctx, Request{Action: ListLockouts, Which: which}, func(node string, r Reply) {
 		for _, l := range r.Lockouts {
@@ -147,7 +147,7 @@ func (c *Cluster) Unlock(ctx context.Context, which admin.Selection) (out admin.
 	return out, err
 }
 
-// Refusals implements admin.Refusals.
+// Refusals implements admin.Connections.
 func (c *Cluster) Refusals(ctx context.Context) (list []auth.Refusal, unanswered []string, err error) {
 	unanswered, err = c.Each(ctx, Request{Action: ListRefusals}, func(node string, r Reply) {
 		for _, f := range r.Refusals {
@@ -158,7 +158,7 @@ func (c *Cluster) Refusals(ctx context.Context) (list []auth.Refusal, unanswered
 	return list, unanswered, err
 }
 
-// EventsOfNodes implements admin.EventNodes.
+// EventsOfNodes implements admin.Connections.
 func (c *Cluster) EventsOfNodes(ctx context.Context, maxDead int) (nodes []admin.Events, unanswered []string, err error) {
 	unanswered, err = c.Each(ctx, Request{Action: ListEvents, MaxDead: maxDead}, func(_ string, r Reply) {
 		nodes = append(nodes, r.Events)
@@ -166,7 +166,7 @@ func (c *Cluster) EventsOfNodes(ctx context.Context, maxDead int) (nodes []admin
 	return nodes, unanswered, err
 }
 
-// ChangeEventsOn implements admin.EventNodes.
+// ChangeEventsOn implements admin.Connections.
 func (c *Cluster) ChangeEventsOn(ctx context.Context, change admin.EventChange) (int, error) {
 	reply, err := c.AskNode(ctx, change.Home, Request{Action: ChangeEvents, Change: change})
 	if err != nil {

@@ -26,7 +26,7 @@ type Reporter struct {
 	Status   func(context.Context) (status.Summary, error)
 }
 
-// ReportUser implements admin.UserReporter.
+// ReportUser implements admin.Connections.
 func (r *Reporter) ReportUser(ctx context.Context, user string, aliases []string) (admin.UserReport, error) {
 	// The account may have another name than the login, and the nodes know only that one.
 	why, account, explainErr := r.Proxy.Explain(ctx, user)

@@ -27,14 +27,16 @@ const (
 )
 
 // accounts turns the users of a store into an auth.UserStore.
-type accounts struct{ mailstore.Users }
+type accounts struct{ mailstore.Accounts }
 
 func (a accounts) AddUser(ctx context.Context, u mailbox.User) (mailbox.User, error) {
-	return a.Users.AddUser(ctx, u, nil)
+	return a.Accounts.AddUser(ctx, u, nil)
 }
 
 // clients are the connections of the test's users.
 type clients struct {
+	service *admin.Service // of the only node
+
 	mu       sync.Mutex
 	list     []admin.Connection
 	lockouts []auth.Lockout
@@ -129,12 +131,13 @@ func newSiteOn(t *testing.T, store mailstore.Store, change func(*Options)) *site
 		{LoginID: "a-3", Node: "n2", User: root, Address: "192.0.2.9", Since: now, Active: now},
 	}}
 	service := &admin.Service{Store: s.store, Names: names, Accounts: auth.NewService(accounts{s.store}, names, hasher), Clients: s.clients}
+	s.clients.service = service
 	for _, u := range []admin.NewUser{{Name: root, Password: rootPassword, Admin: true}, {Name: ada, Password: adaPassword, Aliases: []string{"lovelace@example.org"}}} {
 		if _, err := admin.Do(t.Context(), service, u); err != nil {
 			t.Fatal(err)
 		}
 	}
-	service.ParseKeys = func(keys string, store mailstore.Store) (admin.MailQuery, error) {
+	service.ParseKeys = func(keys string, store mailstore.Mail) (admin.MailQuery, error) {
 		q, err := imapserver.Finder{Store: store}.Parse(keys)
 		if err != nil {
 			return nil, err
@@ -217,3 +220,22 @@ func (s *site) deadLetter(t *testing.T) {
 		t.Fatal(err)
 	}
 }
+
+func (a accounts) WriteUsers(ctx context.Context, list []mailbox.UserWrite) error {
+	return a.Accounts.WriteUsers(ctx, list, nil)
+}
+
+func (c *clients) EventsOfNodes(ctx context.Context, maxDead int) ([]admin.Events, []string, error) {
+	return []admin.Events{c.service.LocalEvents(ctx, maxDead)}, nil, nil
+}
+
+func (c *clients) ChangeEventsOn(ctx context.Context, change admin.EventChange) (int, error) {
+	return c.service.ChangeLocalEvents(ctx, change)
+}
+
+func (*clients) Unlock(context.Context, admin.Selection) (admin.Unlocked, error) {
+	return admin.Unlocked{}, nil
+}
+func (*clients) EndConsoleLogins(context.Context, string) error                  { return nil }
+func (*clients) CheckMailboxes(context.Context, string) error                    { return nil }
+func (*clients) Rebalance(context.Context, int, func(admin.RebalanceStep)) error { return nil }

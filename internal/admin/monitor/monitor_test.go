@@ -36,6 +36,7 @@ import (
 	"github.com/starling-mail/starling/internal/telemetry/clientstage"
 	"github.com/starling-mail/starling/internal/telemetry/latency"
 	"github.com/starling-mail/starling/internal/testsupport/emptystore"
+	"github.com/starling-mail/starling/internal/testsupport/fakes"
 	"github.com/starling-mail/starling/internal/testsupport/rawclient"
 	"github.com/starling-mail/starling/internal/tracker"
 	"github.com/starling-mail/starling/mailbox"
@@ -79,9 +80,9 @@ func newTestNode(t *testing.T) *testNode {
 	must(t, err)
 	logins := auth.New(auth.Options{Users: store, Names: names, Hasher: hasher, Throttle: auth.ThrottleOptions{Disabled: true}, Log: log})
 	trackers := tracker.New(tracker.Options{Store: store, Bus: bus, Log: log})
-	clients, err := imapserver.New(imapserver.Options{Store: store, Trackers: trackers, Auth: logins, Settings: imapserver.DefaultSettings(), Log: log})
+	clients, err := imapserver.New(imapserver.Options{Store: store, Trackers: trackers, Auth: fakes.LocalLogins{Authenticator: logins}, Settings: imapserver.DefaultSettings(), Log: log})
 	must(t, err)
-	h := &testNode{lmtp: lmtp.New(lmtp.Options{Store: store, Names: names, Hostname: "test.example", Log: log})}
+	h := &testNode{lmtp: lmtp.New(lmtp.Options{Store: fakes.LocalDelivery{Store: store}, Names: names, Hostname: "test.example", Log: log})}
 	h.sources = Sources{
 		Trouble: func() string { return "" },
 		Version: "v1.2.3", IMAP: clients.Stats, LMTP: h.lmtp.Stats, Auth: logins.Stats, Bus: bus.Stats, Trackers: trackers.Stats,

@@ -18,6 +18,7 @@ import (
 	"github.com/rs/zerolog"
 
 	"github.com/starling-mail/starling/internal/auth"
+	"github.com/starling-mail/starling/internal/testsupport/fakes"
 	"github.com/starling-mail/starling/mailbox"
 )
 
@@ -29,6 +30,8 @@ var errStore = &mailbox.Error{Kind: mailbox.Unavailable, Op: "find user", Err: e
 
 // A fakeAuth returns a fixed error for some users. All other users log in with the password secret.
 type fakeAuth struct {
+	fakes.PlainLogins
+
 	errs  map[string]error
 	block chan struct{} // the user slow waits until it is closed
 

@@ -60,11 +60,10 @@ func (c *conn) verify(l *login, shown auth.Credentials) error {
 // exchange returns the parts of a SASL exchange. TLS ends at the mail server, so there is no
 // channel binding.
 func (c *conn) exchange(l *login) auth.Exchange {
-	e := auth.Exchange{Login: func(shown auth.Credentials) error { return c.verify(l, shown) }}
-	if keys, ok := c.srv.o.Auth.(auth.KeyStore); ok {
-		e.Keys = func(user string) (auth.Keys, error) { return keys.Keys(c.ctx, user) }
+	return auth.Exchange{
+		Login: func(shown auth.Credentials) error { return c.verify(l, shown) },
+		Keys:  func(user string) (auth.Keys, error) { return c.srv.o.Auth.Keys(c.ctx, user) },
 	}
-	return e
 }
 
 // log logs a successful login.

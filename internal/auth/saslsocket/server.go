@@ -18,6 +18,7 @@ import (
 // An Authenticator checks credentials; *auth.Authenticator is one. It delays and logs failed logins
 // and may take long. Its errors are those of package auth and of the store.
 type Authenticator interface {
+	auth.KeyStore
 	// Mechanisms returns the SASL mechanisms to offer; auth.NewSASLServer must know them.
 	Mechanisms() []string
 	LoginAs(ctx context.Context, remote netip.Addr, c auth.Credentials) (mailbox.User, error)

@@ -44,7 +44,7 @@ type Set struct {
 	backoffUntil atomic.Int64 // in ns since 1970, see deliveryBackoff
 }
 
-var _ auth.ProtocolSources = (*Set)(nil)
+var _ auth.Sources = (*Set)(nil)
 
 // NewSet returns a Set.
 func NewSet(o Options) *Set {
@@ -115,7 +115,7 @@ func (s *Set) User(ctx context.Context, name string) (mailbox.User, error) {
 	return s.For(auth.Credentials{}).User(ctx, name)
 }
 
-// For implements auth.ProtocolSources.
+// For implements auth.Sources.
 func (s *Set) For(c auth.Credentials) auth.Sources {
 	return setFor{s, Login{Protocol: c.Protocol, Port: c.Port, Attempt: c.Attempt, Peer: c.Peer}}
 }

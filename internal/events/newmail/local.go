@@ -11,7 +11,7 @@ import (
 )
 
 // local is the Producer for the built-in store, which records how each message was added.
-type local struct{ store mailstore.Store }
+type local struct{ store mailstore.Mail }
 
 // Watched implements Producer. The feed has all changes of the built-in store, so it needs no watch.
 func (local) Watched(context.Context, string, string, mailbox.Event) (bool, error) {

@@ -34,7 +34,7 @@ type Names interface {
 
 // A Reader turns the events of the feed into Mails. Any number of goroutines may use it.
 type Reader struct {
-	Store     mailstore.Store
+	Store     Store
 	Names     Names
 	Upstreams Producer // nil if all accounts are local
 }
@@ -156,4 +156,10 @@ func mailOfChange(e mailbox.Event, origin Origin, m Message) Mail {
 		}
 	}
 	return mail
+}
+
+// A Store has the parts of a store that a Reader uses.
+type Store interface {
+	mailstore.Mail
+	mailstore.Sessions
 }

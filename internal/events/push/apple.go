@@ -11,7 +11,6 @@ import (
 
 	"github.com/starling-mail/starling/internal/auth"
 	"github.com/starling-mail/starling/internal/base/lazy"
-	"github.com/starling-mail/starling/internal/base/optional"
 	"github.com/starling-mail/starling/internal/format/imapwire"
 	"github.com/starling-mail/starling/mailbox"
 )
@@ -58,21 +57,14 @@ var (
 	appleTokenForm   = lazy.Regexp(`^[[:xdigit:]]{64}$`)
 )
 
-var _ optional.SpellingRegistrar[imapwire.ApplePush] = (*Service)(nil)
-
-// Register implements imapserver.ApplePush, for a device that spells its folders as the store does.
-func (s *Service) Register(ctx context.Context, user string, password uint64, a imapwire.ApplePush) (topic string, err error) {
-	return s.RegisterWithSpelling(ctx, user, password, a, optional.Spelling{})
-}
-
-// RegisterWithSpelling implements optional.SpellingRegistrar. A device registers in each of its
+// Register implements imapserver.ApplePush. A device registers in each of its
 // sessions, which also ends a suspension: it has just logged in to the current account.
-func (s *Service) RegisterWithSpelling(
+func (s *Service) Register(
 	ctx context.Context,
 	user string,
 	password uint64,
 	a imapwire.ApplePush,
-	spelling optional.Spelling,
+	spelling imapwire.Spelling,
 ) (topic string, err error) {
 	switch {
 	case !appleAccountForm().MatchString(a.AccountID):

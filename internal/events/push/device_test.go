@@ -53,7 +53,7 @@ func TestBadDevices(t *testing.T) {
 		}
 		for _, a := range []imapwire.ApplePush{{AccountID: accountID + `"`, Token: deviceToken}, {AccountID: accountID, Token: "../" + deviceToken[3:]}} {
 			a.Subtopic = "com.apple.mobilemail"
-			if _, err := w.Register(w.Context(), "ada", 2, a); mailbox.KindOf(err) != mailbox.Cannot {
+			if _, err := w.Register(w.Context(), "ada", 2, a, imapwire.Spelling{}); mailbox.KindOf(err) != mailbox.Cannot {
 				w.Errorf("%v: %v", a, err)
 			}
 		}
@@ -81,7 +81,7 @@ func TestForeignPassword(t *testing.T) {
 	inWorld(t, func(w *world) {
 		for i, password := range []string{"old", "other"} {
 			seal := w.Seal(&mailbox.User{Name: "ada", Created: time.Now()}, auth.Credentials{Password: password})
-			_, err := w.Register(w.Context(), "ada", seal, imapwire.ApplePush{AccountID: accountID, Token: strings.Repeat(fmt.Sprint(i+1), 64), Subtopic: "com.apple.mobilemail"})
+			_, err := w.Register(w.Context(), "ada", seal, imapwire.ApplePush{AccountID: accountID, Token: strings.Repeat(fmt.Sprint(i+1), 64), Subtopic: "com.apple.mobilemail"}, imapwire.Spelling{})
 			w.must(err)
 		}
 		w.Refused(w.Context(), auth.Credentials{User: "ada", Password: "a guess"})

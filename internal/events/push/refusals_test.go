@@ -164,7 +164,7 @@ func TestUserWithoutDevices(t *testing.T) {
 	})
 }
 
-type unreadableMail struct{ mailstore.Store }
+type unreadableMail struct{ newmail.Store }
 
 func (unreadableMail) Page(context.Context, mailbox.ID, imap.UIDSet, mailstore.Fields, int, *mailstore.Page) error {
 	return errAsked

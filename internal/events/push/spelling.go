@@ -1,7 +1,6 @@
 package push
 
 import (
-	"github.com/starling-mail/starling/internal/base/optional"
 	"github.com/starling-mail/starling/internal/format/imapwire"
 )
 
@@ -16,7 +15,7 @@ type spelling struct {
 }
 
 // newSpelling returns the spelling of a registration in the form in which it is stored.
-func newSpelling(registered optional.Spelling) spelling {
+func newSpelling(registered imapwire.Spelling) spelling {
 	s := spelling{Separator: registered.Separator, UTF7: registered.UTF7}
 	for folder, written := range registered.Written {
 		if s.of(folder) == written {

@@ -9,15 +9,14 @@ import (
 	"time"
 
 	"github.com/starling-mail/starling/internal/auth"
-	"github.com/starling-mail/starling/internal/base/optional"
 	"github.com/starling-mail/starling/internal/format/imapwire"
 	"github.com/starling-mail/starling/mailbox"
 )
 
-func (w *world) registerFolder(token, folder string, spelling optional.Spelling) {
+func (w *world) registerFolder(token, folder string, spelling imapwire.Spelling) {
 	w.Helper()
 	a := imapwire.ApplePush{AccountID: accountID, Token: token, Subtopic: "com.apple.mobilemail", Mailboxes: []string{folder}}
-	_, err := w.RegisterWithSpelling(w.Context(), "ada", w.Seal(&w.user, auth.Credentials{}), a, spelling)
+	_, err := w.Register(w.Context(), "ada", w.Seal(&w.user, auth.Credentials{}), a, spelling)
 	w.must(err)
 }
 
@@ -48,7 +47,7 @@ func TestApplePushHasRegisteredName(t *testing.T) {
 	} {
 		inWorld(t, func(w *world) {
 			written := map[string]string{c.folder: c.written}
-			w.registerFolder(deviceToken, c.folder, optional.Spelling{Separator: c.separator, UTF7: c.utf7, Written: written})
+			w.registerFolder(deviceToken, c.folder, imapwire.Spelling{Separator: c.separator, UTF7: c.utf7, Written: written})
 			w.register(otherToken, c.folder)
 			w.report(w.mail(c.folder, ""))
 			w.hasPushFor(deviceToken, c.written)
@@ -60,7 +59,7 @@ func TestApplePushHasRegisteredName(t *testing.T) {
 func TestApplePushSpellsNewName(t *testing.T) {
 	inWorld(t, func(w *world) {
 		written := map[string]string{"Lists/Work": "Lists.Work"}
-		w.registerFolder(deviceToken, "Lists/Work", optional.Spelling{Separator: '.', UTF7: true, Written: written})
+		w.registerFolder(deviceToken, "Lists/Work", imapwire.Spelling{Separator: '.', UTF7: true, Written: written})
 		rename := mailbox.Event{Kind: mailbox.EventRenamed, Account: w.user.Account, OldName: "Lists/Work", Name: "Lists/R&D"}
 		w.must(w.Handle(w.Context(), w.reader(), w.user.Account, []mailbox.Event{rename}))
 		w.report(w.mail("Lists/R&D", ""))
@@ -72,7 +71,7 @@ func TestApplePushSpellsNewName(t *testing.T) {
 func TestSpellingIsNotListed(t *testing.T) {
 	inWorld(t, func(w *world) {
 		written := map[string]string{"INBOX/Work": "inbox.Work"}
-		w.registerFolder(deviceToken, "INBOX/Work", optional.Spelling{Separator: '.', UTF7: true, Written: written})
+		w.registerFolder(deviceToken, "INBOX/Work", imapwire.Spelling{Separator: '.', UTF7: true, Written: written})
 		list, err := w.List(w.Context(), w.user)
 		w.must(err)
 		text, err := json.Marshal(list)

@@ -143,7 +143,7 @@ func (w *world) ntfy(topic, shows string) Device {
 func (w *world) register(token string, more ...string) {
 	w.Helper()
 	_, err := w.Register(w.Context(), "ada", w.Seal(&w.user, auth.Credentials{}),
-		imapwire.ApplePush{AccountID: accountID, Token: token, Subtopic: "com.apple.mobilemail", Mailboxes: append(more, "INBOX")})
+		imapwire.ApplePush{AccountID: accountID, Token: token, Subtopic: "com.apple.mobilemail", Mailboxes: append(more, "INBOX")}, imapwire.Spelling{})
 	w.must(err)
 }
 

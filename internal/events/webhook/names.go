@@ -7,7 +7,6 @@ import (
 	"sync"
 
 	"github.com/starling-mail/starling/internal/base/lru"
-	"github.com/starling-mail/starling/internal/base/optional"
 	"github.com/starling-mail/starling/internal/events/newmail"
 	"github.com/starling-mail/starling/internal/mailstore"
 	"github.com/starling-mail/starling/mailbox"
@@ -20,7 +19,7 @@ const maxNamed = 100_000
 // the names until an event on this node's bus changes them. To list the mailboxes again for each
 // event would take too long with large accounts, and burden backends.
 type Names struct {
-	store    mailstore.Store
+	store    Store
 	producer newmail.Producer // see SetProducer
 
 	mu    sync.Mutex
@@ -33,7 +32,7 @@ type Names struct {
 }
 
 // NewNames returns the Names of a store.
-func NewNames(s mailstore.Store) *Names {
+func NewNames(s Store) *Names {
 	return &Names{store: s, users: make(map[mailbox.AccountID]string)}
 }
 
@@ -111,7 +110,7 @@ func (n *Names) Mailbox(ctx context.Context, account mailbox.AccountID, id mailb
 	seen, renames := n.seen, n.renames
 	n.mu.Unlock()
 	box := newmail.Mailbox{ID: id}
-	ctx, readable := n.contextFor(ctx, account, id)
+	ctx, readable := n.store.ForMailbox(ctx, account, id)
 	if !readable {
 		return box, nil
 	}
@@ -143,13 +142,6 @@ func (n *Names) Mailbox(ctx context.Context, account mailbox.AccountID, id mailb
 	return box, nil
 }
 
-func (n *Names) contextFor(ctx context.Context, account mailbox.AccountID, id mailbox.ID) (_ context.Context, readable bool) {
-	if store, ok := n.store.(optional.RoutedStore); ok {
-		return store.ForMailbox(ctx, account, id)
-	}
-	return ctx, true
-}
-
 // remember caches a mailbox. mu is held.
 func (n *Names) remember(box newmail.Mailbox) {
 	*n.boxes.At(box.ID, 1) = box
@@ -177,4 +169,10 @@ func (n *Names) Event(ctx context.Context, e mailbox.Event) (Event, error) {
 	}
 	out.UIDValidity = box.UIDValidity
 	return out, err
+}
+
+// A Store has the parts of a store from which events get their names and messages.
+type Store interface {
+	newmail.Store
+	mailstore.Accounts
 }

@@ -24,3 +24,11 @@ func ExchangeSeparator(name string, separator byte) string {
 
 // URLMailbox returns the name of the mailbox in a URL, as Mailbox would return it.
 func (d *Decoder) URLMailbox(u *URL) string { return ExchangeSeparator(u.Mailbox, d.Delimiter) }
+
+// A Spelling says how a client writes the names of mailboxes.
+type Spelling struct {
+	Separator byte // in place of "/"; 0: the client sees "/"
+	UTF7      bool // names are in modified UTF-7 (RFC 3501 §5.1.3)
+	// Written has the names that the client has sent, by the store's names for them.
+	Written map[string]string
+}

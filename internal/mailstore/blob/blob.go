@@ -60,6 +60,12 @@ type Store interface {
 	// List lists all blobs, in any order, and stops after an error. It may miss blobs that are
 	// stored or deleted meanwhile.
 	List(ctx context.Context) iter.Seq2[Info, error]
+
+	// IsRemote reports whether each check of a blob takes a request over the network.
+	IsRemote() bool
+
+	// Replaced reports whether the store's directory was replaced while it was open, also by a copy.
+	Replaced() bool
 }
 
 // ErrRefused is wrapped by an error of kind Unavailable if the store answers, but will not send a blob,

@@ -27,6 +27,7 @@ import (
 	"github.com/starling-mail/starling/internal/mailstore/blob/s3"
 	"github.com/starling-mail/starling/internal/mailstore/postgres"
 	"github.com/starling-mail/starling/internal/mailstore/sqlite"
+	"github.com/starling-mail/starling/internal/mailstore/storetest"
 	"github.com/starling-mail/starling/mailbox"
 )
 
@@ -119,7 +120,7 @@ func (l *ledger) deliver(s mailstore.Store) {
 	for i := range 2 + l.rand.IntN(3) {
 		must(l.t, l.deliverOne(s, i == 0 || l.rand.IntN(2) == 0))
 	}
-	must(l.t, s.Maintain(l.t.Context()))
+	must(l.t, s.(storetest.Maintainer).Maintain(l.t.Context()))
 }
 
 func (l *ledger) deliverOne(s mailstore.Store, large bool) error {
@@ -145,7 +146,7 @@ func (l *ledger) deliverOne(s mailstore.Store, large bool) error {
 }
 
 func (l *ledger) verify(s mailstore.Store) {
-	must(l.t, s.Maintain(l.t.Context()))
+	must(l.t, s.(storetest.Maintainer).Maintain(l.t.Context()))
 	for uid, want := range l.mail {
 		if l.lost[uid] {
 			continue
@@ -196,7 +197,7 @@ func (l *ledger) misuse(open func() (mailstore.Store, error)) {
 	}
 	must(l.t, s.Check(ctx, mailstore.CheckOptions{Repair: true}, func(mailstore.Finding) {}))
 	for range 3 {
-		must(l.t, s.Maintain(ctx))
+		must(l.t, s.(storetest.Maintainer).Maintain(ctx))
 	}
 	must(l.t, s.Close())
 }

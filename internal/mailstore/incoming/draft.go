@@ -4,7 +4,6 @@ import (
 	"crypto/sha256"
 	"sync"
 
-	"github.com/starling-mail/starling/internal/base/optional"
 	"github.com/starling-mail/starling/internal/mailstore/blob"
 )
 
@@ -115,8 +114,7 @@ type draftHolder interface {
 }
 
 var (
-	_ draftHolder             = (*Draft)(nil)
-	_ optional.MemoryReporter = (*Draft)(nil)
+	_ draftHolder = (*Draft)(nil)
 )
 
 // draft finds the Draft in a mailstore.Draft that embeds it.

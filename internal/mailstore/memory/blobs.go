@@ -89,3 +89,6 @@ type body struct{ *bytes.Reader }
 
 // Close implements io.Closer.
 func (body) Close() error { return nil }
+
+func (*blobs) IsRemote() bool { return false }
+func (*blobs) Replaced() bool { return false }

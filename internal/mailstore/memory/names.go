@@ -9,7 +9,6 @@ import (
 
 	"github.com/emersion/go-imap/v2"
 
-	"github.com/starling-mail/starling/internal/base/optional"
 	"github.com/starling-mail/starling/internal/mailstore"
 	"github.com/starling-mail/starling/internal/mailstore/semantics"
 	"github.com/starling-mail/starling/internal/mailstore/sharing"
@@ -36,9 +35,7 @@ func (s *Store) List(ctx context.Context, id mailbox.AccountID) (list []mailstor
 	return list, nil
 }
 
-var _ optional.NameLister[mailstore.Info] = (*Store)(nil)
-
-// ListName implements optional.NameLister. It returns as little as the SQL stores.
+// ListName implements mailstore.NameLister. It returns as little as the SQL stores.
 func (s *Store) ListName(ctx context.Context, id mailbox.AccountID, name string) (list []mailstore.Info, err error) {
 	all, err := s.List(ctx, id)
 	var hasBox, hasSubscription bool // below the name
@@ -56,14 +53,14 @@ func (s *Store) ListName(ctx context.Context, id mailbox.AccountID, name string)
 	return list, err
 }
 
-// ListBelow implements optional.NameLister. It returns as little as the SQL stores.
+// ListBelow implements mailstore.NameLister. It returns as little as the SQL stores.
 func (s *Store) ListBelow(ctx context.Context, id mailbox.AccountID, parent string) ([]mailstore.Info, error) {
 	all, err := s.List(ctx, id)
 	isElsewhere := func(b mailstore.Info) bool { return !strings.HasPrefix(b.Name, parent+mailbox.Delimiter) }
 	return slices.DeleteFunc(all, isElsewhere), err
 }
 
-// ListLevel implements optional.NameLister.
+// ListLevel implements mailstore.NameLister.
 func (s *Store) ListLevel(ctx context.Context, id mailbox.AccountID, parent string) ([]mailstore.Info, error) {
 	if parent == "" {
 		return s.List(ctx, id)

@@ -93,7 +93,7 @@ func (s *Store) SharedQuotaList(ctx context.Context) (list []mailbox.SharedQuota
 	return list, err
 }
 
-// SharedQuotasOf implements mailstore.SharedQuotas.
+// SharedQuotasOf returns the shared quotas of an account, as AllQuotas does.
 func (s *Store) SharedQuotasOf(ctx context.Context, id mailbox.AccountID) (list []mailbox.SharedQuota, err error) {
 	err = s.readAccount(ctx, "SharedQuotasOf", id, func(w *World, a *account) error {
 		for _, name := range w.sharedBy(a) {

@@ -6,7 +6,6 @@ import (
 
 	"github.com/emersion/go-imap/v2"
 
-	"github.com/starling-mail/starling/internal/base/optional"
 	"github.com/starling-mail/starling/internal/format/uidset"
 	"github.com/starling-mail/starling/internal/mailstore"
 	"github.com/starling-mail/starling/internal/mailstore/semantics"
@@ -100,8 +99,6 @@ func (s *Store) AdoptUIDs(ctx context.Context, id mailbox.ID, validity uint32, n
 		return nil
 	})
 }
-
-var _ optional.ModSeqRaiser = (*Store)(nil)
 
 // RaiseModSeq raises the HIGHESTMODSEQ of a mailbox to least, unless it is that high already. All
 // messages then count as changed, and the expunge log begins there

@@ -366,3 +366,9 @@ func (s *Store) ReplaceURLKeys(ctx context.Context, id mailbox.AccountID, old, r
 	})
 	return keys, err
 }
+
+// Recipient implements mailstore.RecipientFinder. Further requests cost little here, so it finds only the user.
+func (s *Store) Recipient(ctx context.Context, name string) (mailstore.Recipient, error) {
+	user, err := s.User(ctx, name)
+	return mailstore.Recipient{User: user}, err
+}

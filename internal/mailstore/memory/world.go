@@ -97,6 +97,7 @@ type World struct {
 	floor    uint64 // number of events trimmed from the feed
 	shared   map[string]*sharedQuota
 	acls     acls
+	entries  map[entryID][]byte
 	groups   []*group // sorted by name
 	dead     []*dead  // ascending by ID
 	lastDead int64
@@ -115,6 +116,7 @@ func New(o Options) *World {
 		names:    make(map[string]*account),
 		accounts: make(map[mailbox.AccountID]*account),
 		boxes:    make(map[mailbox.ID]*box),
+		entries:  make(map[entryID][]byte),
 	}
 	w.receiver = incoming.NewReceiver(inline, message.Limits{}, w.blobs, new(incoming.Codec))
 	w.system = w.newID()

@@ -6,7 +6,6 @@ import (
 	"io"
 	"time"
 
-	"github.com/starling-mail/starling/internal/base/optional"
 	"github.com/starling-mail/starling/internal/mailstore/blob"
 	"github.com/starling-mail/starling/internal/mailstore/cleanup"
 	"github.com/starling-mail/starling/internal/mailstore/records"
@@ -24,7 +23,7 @@ func (s *Store) checkBlobsInPlace(ctx context.Context) error {
 	if err == nil {
 		err = marker.Close()
 	}
-	if folder, ok := s.o.Blobs.(optional.ReplaceableBlobs); ok && folder.Replaced() {
+	if s.o.Blobs.Replaced() {
 		return s.misplaced()
 	}
 	return err
@@ -73,7 +72,7 @@ func (s *Store) lacksBlobSince(ctx context.Context, since time.Time) (lacks bool
 			FROM bodies b JOIN messages m ON m.account = b.account AND m.body = b.body
 			WHERE b.blob = $1`
 	)
-	if _, isRemote := s.o.Blobs.(optional.RemoteBlobs); isRemote {
+	if s.o.Blobs.IsRemote() {
 		return false
 	}
 	var ids [][]byte

@@ -103,7 +103,7 @@ func TestUnmountedBlobsAreNoDamage(t *testing.T) {
 
 type remoteBlobs struct{ blob.Store }
 
-func (*remoteBlobs) Remote() {}
+func (*remoteBlobs) IsRemote() bool { return true }
 
 // TestBucketWithoutMarker has an object store that comes back without its disk.
 func TestBucketWithoutMarker(t *testing.T) {

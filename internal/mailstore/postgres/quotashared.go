@@ -113,7 +113,7 @@ func (s *Store) SharedQuotaList(ctx context.Context) (list []mailbox.SharedQuota
 	return list, err
 }
 
-// SharedQuotasOf implements mailstore.SharedQuotas.
+// SharedQuotasOf returns the shared quotas of an account, as AllQuotas does.
 func (s *Store) SharedQuotasOf(ctx context.Context, account mailbox.AccountID) (list []mailbox.SharedQuota, err error) {
 	_, list, err = s.AllQuotas(ctx, account)
 	return list, err

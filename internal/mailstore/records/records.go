@@ -16,7 +16,6 @@ import (
 	"time"
 	"unicode/utf8"
 
-	"github.com/starling-mail/starling/internal/base/optional"
 	"github.com/starling-mail/starling/internal/mailstore"
 	"github.com/starling-mail/starling/mailbox"
 )
@@ -108,8 +107,6 @@ func Text(s string) bool { return utf8.ValidString(s) && !strings.ContainsRune(s
 
 // ID is a destination for Scan: the first bytes of a column are copied to it.
 type ID []byte
-
-var _ optional.BytesScanner = ID{}
 
 // ScanBytes is called by Row.Scan.
 func (id ID) ScanBytes(b []byte) error {

@@ -20,7 +20,7 @@ const UpstreamSource = "upstream"
 // GroupSources implements mailstore.GroupSourcer. It returns the sources of the local store and, if
 // SetRecorder was called, UpstreamSource.
 func (s *Store) GroupSources() []mailstore.GroupSource {
-	list := s.Store.GroupSources()
+	list := s.Served.GroupSources()
 	if s.recorder != nil {
 		list = append(list, mailstore.GroupSource{Name: UpstreamSource, Groups: recorded{s.recorder.to, s.recorder}})
 	}

@@ -61,7 +61,7 @@ func TestRecorder(t *testing.T) {
 		kept := &eventStore{Groups: memory.New(memory.Options{}).Open(memory.Node{})}
 		var published, want []string
 		r := routed.NewRecorder(kept, func(events []mailbox.Event) { published = append(published, events[0].Name) }, zerolog.Nop())
-		s := routed.New(local, &far{Store: routed.None{}})
+		s := routed.New(local, &far{Store: mailstore.Empty{}})
 		s.SetRecorder(r)
 		sources := s.GroupSources()
 		if len(sources) != 2 || sources[0].Name != "" || sources[1].Name != routed.UpstreamSource {
@@ -136,7 +136,7 @@ func TestGroupListRecordsWaitingEvents(t *testing.T) {
 		kept := &eventStore{Groups: local}
 		r := routed.NewRecorder(kept, nil, zerolog.Nop())
 		defer r.Close()
-		s := routed.New(local, &far{Store: routed.None{}})
+		s := routed.New(local, &far{Store: mailstore.Empty{}})
 		s.SetRecorder(r)
 		synctest.Wait()
 

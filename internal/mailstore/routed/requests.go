@@ -5,7 +5,6 @@ import (
 
 	"github.com/emersion/go-imap/v2"
 
-	"github.com/starling-mail/starling/internal/base/optional"
 	"github.com/starling-mail/starling/internal/mailstore"
 	"github.com/starling-mail/starling/mailbox"
 )
@@ -17,33 +16,28 @@ func (s *Store) List(ctx context.Context, account mailbox.AccountID) ([]mailstor
 	return s.of(account).List(ctx, account)
 }
 
-var _ optional.NameLister[mailstore.Info] = (*Store)(nil)
-
-// ListName implements optional.NameLister.
+// ListName implements mailstore.NameLister.
 func (s *Store) ListName(ctx context.Context, account mailbox.AccountID, name string) ([]mailstore.Info, error) {
-	store := s.of(account)
-	if lister, ok := store.(optional.NameLister[mailstore.Info]); ok {
-		return lister.ListName(ctx, account, name)
+	if s.upstream.HasAccount(account) {
+		return s.upstream.List(ctx, account)
 	}
-	return store.List(ctx, account)
+	return s.Served.ListName(ctx, account, name)
 }
 
-// ListBelow implements optional.NameLister.
+// ListBelow implements mailstore.NameLister.
 func (s *Store) ListBelow(ctx context.Context, account mailbox.AccountID, parent string) ([]mailstore.Info, error) {
-	store := s.of(account)
-	if lister, ok := store.(optional.NameLister[mailstore.Info]); ok {
-		return lister.ListBelow(ctx, account, parent)
+	if s.upstream.HasAccount(account) {
+		return s.upstream.List(ctx, account)
 	}
-	return store.List(ctx, account)
+	return s.Served.ListBelow(ctx, account, parent)
 }
 
-// ListLevel implements optional.NameLister.
+// ListLevel implements mailstore.NameLister.
 func (s *Store) ListLevel(ctx context.Context, account mailbox.AccountID, parent string) ([]mailstore.Info, error) {
-	store := s.of(account)
-	if lister, ok := store.(optional.NameLister[mailstore.Info]); ok {
-		return lister.ListLevel(ctx, account, parent)
+	if s.upstream.HasAccount(account) {
+		return s.upstream.List(ctx, account)
 	}
-	return store.List(ctx, account)
+	return s.Served.ListLevel(ctx, account, parent)
 }
 
 func (s *Store) Lookup(ctx context.Context, account mailbox.AccountID, name string) (mailstore.Info, error) {
@@ -68,14 +62,6 @@ func (s *Store) Subscribe(ctx context.Context, account mailbox.AccountID, name s
 
 func (s *Store) Quota(ctx context.Context, account mailbox.AccountID) (mailbox.Quota, error) {
 	return s.of(account).Quota(ctx, account)
-}
-
-func (s *Store) SetQuota(ctx context.Context, account mailbox.AccountID, l *mailbox.QuotaLimits) error {
-	return s.of(account).SetQuota(ctx, account, l)
-}
-
-func (s *Store) RecountQuota(ctx context.Context, account mailbox.AccountID, mend bool) (was, is mailbox.QuotaUsage, err error) {
-	return s.of(account).RecountQuota(ctx, account, mend)
 }
 
 func (s *Store) Snapshot(ctx context.Context, box mailbox.ID) (*mailstore.Snapshot, error) {
@@ -118,8 +104,4 @@ func (s *Store) Move(ctx context.Context, from, to mailbox.ID, uids imap.UIDSet)
 
 func (s *Store) Page(ctx context.Context, box mailbox.ID, uids imap.UIDSet, fields mailstore.Fields, limit int, p *mailstore.Page) error {
 	return s.at(box).Page(ctx, box, uids, fields, limit, p)
-}
-
-func (s *Store) Body(ctx context.Context, box mailbox.ID, uid imap.UID) (mailstore.Body, error) {
-	return s.at(box).Body(ctx, box, uid)
 }

@@ -20,7 +20,6 @@ import (
 type far struct {
 	mailstore.Store
 	ids     [][16]byte
-	found   []mailbox.Event // result of the next Compare
 	ended   []mailbox.AccountID
 	watched []mailbox.ID
 	calls   []string
@@ -30,12 +29,7 @@ type far struct {
 func (f *far) HasAccount(a mailbox.AccountID) bool { return slices.Contains(f.ids, [16]byte(a)) }
 func (f *far) HasMailbox(b mailbox.ID) bool        { return slices.Contains(f.ids, [16]byte(b)) }
 
-func (f *far) Compare(context.Context) []mailbox.Event {
-	f.calls = append(f.calls, "compare")
-	found := f.found
-	f.found = nil
-	return found
-}
+func (*far) ForMailbox(ctx context.Context, _ mailbox.ID) (context.Context, bool) { return ctx, false }
 
 func (f *far) EndLogin(a mailbox.AccountID) { f.ended = append(f.ended, a) }
 
@@ -53,6 +47,14 @@ func (f *far) Close() error {
 	return errors.Join(f.last, f.Store.Close())
 }
 
+// whole adds the parts of the local store that a Store does not pass on.
+type whole struct {
+	mailstore.Served
+	mailstore.Entries
+	mailstore.Operation
+	storetest.Maintainer
+}
+
 // TestContract checks that the local store passes the contract tests when it is used through a
 // Store.
 func TestContract(t *testing.T) {
@@ -65,7 +67,7 @@ func TestContract(t *testing.T) {
 				t.Error(err)
 			}
 		})
-		return routed.New(s, &far{Store: routed.None{}})
+		return whole{routed.New(s, &far{Store: mailstore.Empty{}}), s, s, s}
 	}, storetest.Simple()...)
 }
 
@@ -73,15 +75,19 @@ func TestContract(t *testing.T) {
 // for both stores. Each call must reach the store that has the account or mailbox.
 func TestEachRequestHasItsStore(t *testing.T) {
 	away := memory.New(memory.Options{}).Open(memory.Node{})
-	if err := away.Close(); err != nil { // so that its errors differ from those of None
+	if err := away.Close(); err != nil { // so that its errors differ from those of Empty
 		t.Fatal(err)
 	}
 	there, here := mailbox.NewAccountID(), mailbox.NewAccountID()
-	s := routed.New(routed.None{}, &far{Store: away, ids: [][16]byte{there}})
+	s := routed.New(mailstore.Empty{}, &far{Store: away, ids: [][16]byte{there}})
+	onlyLocal := []string{"Body", "SetQuota", "RecountQuota"} // a client's commands go to its backend instead
 	calls := 0
 	for _, part := range []reflect.Type{reflect.TypeFor[mailstore.Mailboxes](), reflect.TypeFor[mailstore.Messages](), reflect.TypeFor[mailstore.Quotas]()} {
 		for m := range part.Methods() {
 			if m.Type.In(1) != reflect.TypeFor[mailbox.AccountID]() && m.Type.In(1) != reflect.TypeFor[mailbox.ID]() {
+				continue
+			}
+			if slices.Contains(onlyLocal, m.Name) {
 				continue
 			}
 			calls++
@@ -111,7 +117,7 @@ func TestEachRequestHasItsStore(t *testing.T) {
 }
 
 // near is a local store whose accounts lack an ability.
-type near struct{ routed.None }
+type near struct{ mailstore.Empty }
 
 func (near) Traits(mailbox.AccountID, mailbox.Credential) mailstore.Traits {
 	return mailstore.Traits{Lacks: mailstore.Ages}
@@ -120,7 +126,7 @@ func (near) Traits(mailbox.AccountID, mailbox.Credential) mailstore.Traits {
 // TestTraits checks that logins, watches and traits come from the store that has the account.
 func TestTraits(t *testing.T) {
 	there, here := mailbox.NewAccountID(), mailbox.NewAccountID()
-	f := &far{Store: routed.None{}, ids: [][16]byte{there}, last: errors.New("far")}
+	f := &far{Store: mailstore.Empty{}, ids: [][16]byte{there}, last: errors.New("far")}
 	s := routed.New(near{}, f)
 	if tr := s.Traits(there, nil); tr.Lacks != mailstore.SaveDates|mailstore.Sharing {
 		t.Errorf("%+v", tr)
@@ -151,76 +157,9 @@ func TestTraits(t *testing.T) {
 	}
 }
 
-// TestFeed checks that ReadFeed returns the events of the local feed, then those found by Compare,
-// and never more events at a time than its limit.
-func TestFeed(t *testing.T) {
-	w := memory.New(memory.Options{})
-	local := w.Open(memory.Node{Publish: func([]mailbox.Event) {}})
-	f := &far{Store: routed.None{}}
-	s := routed.New(local, f)
-	begin, err := s.FeedEnd(t.Context())
-	if err != nil {
-		t.Fatal(err)
-	}
-	for _, name := range []string{"ada", "bob", "carol"} {
-		u, err := local.AddUser(t.Context(), mailbox.User{Name: name}, nil)
-		if err != nil {
-			t.Fatal(err)
-		}
-		if err := local.Subscribe(t.Context(), u.Account, "News", true); err != nil {
-			t.Fatal(err)
-		}
-	}
-	all, end, err := local.ReadFeed(t.Context(), begin, 1000)
-	if err != nil || len(all) < 3 {
-		t.Fatal(len(all), err)
-	}
-	for limit := 1; limit < len(all)+7; limit++ {
-		for range 5 {
-			f.found = append(f.found, mailbox.ChangeEvent(&mailbox.Change{Mailbox: mailbox.NewID(), Truncated: true}))
-		}
-		want := slices.Concat(all, f.found)
-		var got []mailbox.Event
-		cursor := begin
-		for more := true; more; {
-			events, next, err := s.ReadFeed(t.Context(), cursor, limit)
-			if err != nil || len(events) > limit || len(got) < len(all)-limit && len(f.found) == 0 {
-				t.Fatalf("limit %d: %d events, %v", limit, len(events), err)
-			}
-			got, cursor, more = append(got, events...), next, len(events) == limit
-		}
-		if cursor != end || !reflect.DeepEqual(got, want) {
-			t.Errorf("limit %d: %d events, want %d", limit, len(got), len(want))
-		}
-	}
-	f.calls = nil
-	if _, _, err := s.ReadFeed(t.Context(), "another life", 10); mailbox.KindOf(err) != mailbox.NonExistent || f.calls != nil {
-		t.Errorf("%v, compared: %v", err, f.calls)
-	}
-}
-
-// ailing is a store whose feed cannot be read.
-type ailing struct{ mailstore.Store }
-
-func (ailing) ReadFeed(context.Context, mailstore.Cursor, int) ([]mailbox.Event, mailstore.Cursor, error) {
-	return nil, "", &mailbox.Error{Kind: mailbox.Unavailable}
-}
-
-// TestFeedFails checks that events of Compare are returned even if the local feed cannot be read.
-func TestFeedFails(t *testing.T) {
-	f := &far{Store: routed.None{}, found: []mailbox.Event{{Name: "a"}, {Name: "b"}}}
-	s := routed.New(ailing{routed.None{}}, f)
-	for _, want := range []string{"a", "b"} {
-		events, _, err := s.ReadFeed(t.Context(), "", 1)
-		if mailbox.KindOf(err) != mailbox.Unavailable || len(events) != 1 || events[0].Name != want {
-			t.Errorf("%+v, %v", events, err)
-		}
-	}
-}
-
-// TestNone checks that None is empty and refuses new data.
-func TestNone(t *testing.T) {
-	var s routed.None
+// TestEmpty checks that the local store of a proxy is empty and refuses new data.
+func TestEmpty(t *testing.T) {
+	var s mailstore.Empty
 	if err := errors.Join(s.Ready(t.Context()), s.Close()); err != nil {
 		t.Error(err)
 	}

@@ -77,3 +77,6 @@ func (s *drafts) List(context.Context) iter.Seq2[blob.Info, error] {
 type opened struct{ *spool.Spool }
 
 func (opened) Close() error { return nil }
+
+func (*drafts) IsRemote() bool { return false }
+func (*drafts) Replaced() bool { return false }

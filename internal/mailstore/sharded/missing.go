@@ -6,8 +6,8 @@ import (
 	"sync/atomic"
 	"time"
 
-	"github.com/starling-mail/starling/internal/base/optional"
 	"github.com/starling-mail/starling/internal/base/pause"
+	"github.com/starling-mail/starling/internal/mailstore"
 )
 
 // missingRecheck is the pause between two searches while a shard is missing. A search reads the
@@ -58,8 +58,8 @@ func (s *Store) findMissing(ctx context.Context) (names []string, err error) {
 }
 
 var (
-	_ optional.MissingShardLister = groups{}
-	_ optional.IdentifiedDatabase = groups{}
+	_ mailstore.MissingShardLister = groups{}
+	_ mailstore.IdentifiedDatabase = groups{}
 )
 
 // MissingShards returns the shards that have accounts, but are not configured. It does not wait for

@@ -18,12 +18,6 @@ import (
 // A Source has the rights of all users. Stores implement it as a part of mailstore.ACLs.
 type Source interface {
 	ACL(ctx context.Context) (mailbox.ACL, error)
-}
-
-// An AccountSource is a Source that can read the rights of some accounts only. With other sources, a
-// Watcher reads all rights after each change.
-type AccountSource interface {
-	Source
 	ACLOf(ctx context.Context, accounts []mailbox.AccountID) (mailbox.ACL, error)
 }
 
@@ -124,15 +118,11 @@ func (w *Watcher) Refresh(ctx context.Context) error {
 // Update reads the rights on the mailboxes of accounts now, and the groups of these accounts. After
 // a change of rights, the caller sees the effect when Update returns.
 func (w *Watcher) Update(ctx context.Context, accounts ...mailbox.AccountID) error {
-	source, ok := w.source.(AccountSource)
-	if !ok {
-		return w.Refresh(ctx)
-	}
 	accounts = slices.Clone(accounts)
 	slices.SortFunc(accounts, func(a, b mailbox.AccountID) int { return bytes.Compare(a[:], b[:]) })
 	accounts = slices.Compact(accounts)
 	return w.read(func(t *Table) (*Table, error) {
-		acl, err := source.ACLOf(ctx, accounts)
+		acl, err := w.source.ACLOf(ctx, accounts)
 		if err != nil {
 			return nil, err
 		}

@@ -72,12 +72,6 @@ func (s *Store) SharedQuotaList(ctx context.Context) (list []mailbox.SharedQuota
 	return list, err
 }
 
-// SharedQuotasOf implements mailstore.SharedQuotas.
-func (s *Store) SharedQuotasOf(ctx context.Context, account mailbox.AccountID) (list []mailbox.SharedQuota, err error) {
-	_, list, err = s.AllQuotas(ctx, account)
-	return list, err
-}
-
 // AllQuotas implements mailstore.QuotaReader.
 func (s *Store) AllQuotas(ctx context.Context, account mailbox.AccountID) (own mailbox.Quota, shared []mailbox.SharedQuota, err error) {
 	const op = "read quota"

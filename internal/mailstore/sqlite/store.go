@@ -26,6 +26,7 @@ import (
 	"github.com/starling-mail/starling/internal/mailstore/blob/fs"
 	"github.com/starling-mail/starling/internal/mailstore/cleanup"
 	"github.com/starling-mail/starling/internal/mailstore/incoming"
+	"github.com/starling-mail/starling/internal/mailstore/records"
 	"github.com/starling-mail/starling/internal/mailstore/sqlite/sqlite3"
 	"github.com/starling-mail/starling/mailbox"
 )
@@ -357,3 +358,12 @@ func lock(dir string) (*filelock.File, error) {
 	inUse := &mailbox.Error{Kind: mailbox.InUse, Op: "open store", Text: "another process has the data directory open"}
 	return filelock.Open(filepath.Join(dir, lockName), inUse)
 }
+
+// Recipient implements mailstore.RecipientFinder. Further requests cost little here, so it finds only the user.
+func (s *Store) Recipient(ctx context.Context, name string) (mailstore.Recipient, error) {
+	user, err := s.User(ctx, name)
+	return mailstore.Recipient{User: user}, err
+}
+
+// The driver finds this method by a type assertion.
+var _ sqlite3.BytesScanner = records.ID{}

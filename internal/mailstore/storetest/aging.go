@@ -7,7 +7,6 @@ import (
 
 	"github.com/emersion/go-imap/v2"
 
-	"github.com/starling-mail/starling/internal/base/optional"
 	"github.com/starling-mail/starling/internal/mailstore"
 	"github.com/starling-mail/starling/mailbox"
 )
@@ -104,10 +103,9 @@ func testUnusedKeywords(f *fixture) {
 	has("MOVE", "s", "copied", "moved")
 }
 
-// testListName checks optional.NameLister, if the store is one.
+// testListName checks mailstore.NameLister.
 func testListName(f *fixture) {
-	lister, ok := f.store.(optional.NameLister[mailstore.Info])
-	if !ok || !f.gives(OwnMailboxes) {
+	if !f.gives(OwnMailboxes) {
 		f.Skip("the store lists only whole accounts")
 	}
 	a, _ := f.inbox()
@@ -125,7 +123,7 @@ func testListName(f *fixture) {
 		"d":   "d: subscribed, below:",
 		"e":   "e:, below:",
 	} {
-		list, err := lister.ListName(f.ctx, a, name)
+		list, err := f.store.ListName(f.ctx, a, name)
 		f.must(err)
 		if len(list) > 3 {
 			f.Errorf("%d entries for %s", len(list), name)
@@ -145,7 +143,7 @@ func testListName(f *fixture) {
 	all, err := f.store.List(f.ctx, a)
 	f.must(err)
 	for _, parent := range []string{"a", "a/x", "b", "b/deep", "c", "e"} {
-		below, err := lister.ListBelow(f.ctx, a, parent)
+		below, err := f.store.ListBelow(f.ctx, a, parent)
 		f.must(err)
 		isElsewhere := func(b mailstore.Info) bool { return !strings.HasPrefix(b.Name, parent+"/") }
 		f.equal("below "+parent, fmt.Sprint(below), fmt.Sprint(slices.DeleteFunc(slices.Clone(all), isElsewhere)))
@@ -159,7 +157,7 @@ func testListName(f *fixture) {
 		"e":      nil,
 		"\u00e4": {"\u00e4/\u00f6/x", "\u00e4/\u00f60"},
 	} {
-		level, err := lister.ListLevel(f.ctx, a, parent)
+		level, err := f.store.ListLevel(f.ctx, a, parent)
 		f.must(err)
 		for _, name := range want {
 			if !slices.ContainsFunc(level, func(b mailstore.Info) bool { return b.Name == name }) {

@@ -71,7 +71,7 @@ func Beside(b *testing.B, n int, open func(b *testing.B) mailstore.Store) {
 			return err
 		})
 		m.measure("delete", func(ctx context.Context) error { return s.Delete(ctx, busy, "old") })
-		m.measure("maintenance", s.Maintain)
+		m.measure("maintenance", func(ctx context.Context) error { return maintain(ctx, s) })
 		m.draft.Discard()
 	}
 }

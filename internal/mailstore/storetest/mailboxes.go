@@ -6,7 +6,6 @@ import (
 
 	"github.com/emersion/go-imap/v2"
 
-	"github.com/starling-mail/starling/internal/base/optional"
 	"github.com/starling-mail/starling/internal/mailstore"
 	"github.com/starling-mail/starling/mailbox"
 )
@@ -313,19 +312,17 @@ func testAdoptUIDs(f *fixture) {
 	f.equal("UIDVALIDITY of a new mailbox", f.create(a, "higher").UIDValidity, uint32(4_000_000_001))
 }
 
-// testRaiseModSeq tests an optional method.
 func testRaiseModSeq(f *fixture) {
-	store, ok := f.store.(optional.ModSeqRaiser)
-	if !ok {
-		return
+	if !f.gives(OwnMailboxes) {
+		f.Skip("another server numbers the changes")
 	}
 	f.done = true // the model knows no truncated Changes
 	const least = mailbox.ModSeq(1 << 40)
 	a, inbox := f.inbox()
 	f.fill(inbox, 3)
 	f.expunge(inbox, imap.UIDSetNum(2))
-	f.must(store.RaiseModSeq(f.ctx, inbox, least))
-	f.must(store.RaiseModSeq(f.ctx, inbox, least-1))
+	f.must(f.store.RaiseModSeq(f.ctx, inbox, least))
+	f.must(f.store.RaiseModSeq(f.ctx, inbox, least-1))
 	f.equal("HIGHESTMODSEQ", f.lookup(a, mailbox.Inbox).ModSeq, least)
 	f.equal("the beginning of the expunge log", f.snapshot(inbox).Floor, least)
 	for _, row := range f.rows(inbox, mailstore.FieldFlags) {
@@ -333,5 +330,5 @@ func testRaiseModSeq(f *fixture) {
 	}
 	f.add(inbox)
 	f.equal("HIGHESTMODSEQ after a change", f.lookup(a, mailbox.Inbox).ModSeq, least+1)
-	f.kind(store.RaiseModSeq(f.ctx, mailbox.NewID(), least), mailbox.NonExistent)
+	f.kind(f.store.RaiseModSeq(f.ctx, mailbox.NewID(), least), mailbox.NonExistent)
 }

@@ -194,7 +194,7 @@ func testDraftTwice(f *fixture) {
 // maintain runs the store's maintenance.
 func (f *fixture) maintain() {
 	f.Helper()
-	f.must(f.store.Maintain(f.ctx))
+	f.must(maintain(f.ctx, f.store))
 }
 
 func testReceive(f *fixture) {

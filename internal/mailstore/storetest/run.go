@@ -418,3 +418,11 @@ func (f *fixture) equal(what string, got, want any) {
 		f.Errorf("%s: %s, want %s", what, g, w)
 	}
 }
+
+// A Maintainer is a store whose periodic maintenance a test can run. Each built-in store is one.
+type Maintainer interface {
+	// Maintain deletes data whose retention is over.
+	Maintain(ctx context.Context) error
+}
+
+func maintain(ctx context.Context, s mailstore.Store) error { return s.(Maintainer).Maintain(ctx) }

@@ -42,7 +42,7 @@ func PrivateSeenRemoved(t *testing.T, s mailstore.Store, rows func() int) {
 	f.equal("after the flags have become shared", rows(), 0)
 	read(work, bob)
 	f.must(s.Delete(f.ctx, owner, "Play"))
-	f.must(s.Maintain(f.ctx))
+	f.must(maintain(f.ctx, s))
 	f.equal("after DELETE", rows(), 0)
 	read(inbox, bob)
 	f.equal("in INBOX", rows(), 1)

@@ -120,7 +120,7 @@ func testSharedQuota(f *fixture) {
 		Limits: &mailbox.QuotaLimits{Storage: 5100, Messages: -1},
 		Add:    []mailbox.AccountID{alice, guest},
 	})
-	list, err := f.store.SharedQuotasOf(f.ctx, alice)
+	_, list, err := f.store.AllQuotas(f.ctx, alice)
 	f.must(err)
 	names := ""
 	for _, q := range list {
@@ -219,7 +219,7 @@ func testSharedWriters(f *fixture) {
 	}
 	f.kind(f.try(boxes[7], 1), mailbox.OverQuota)
 	f.equal("usage", used(), limit)
-	list, err := f.store.SharedQuotasOf(f.ctx, accounts[0])
+	_, list, err := f.store.AllQuotas(f.ctx, accounts[0])
 	f.must(err)
 	f.equal("usage together", list[0].Usage.Storage, limit)
 }

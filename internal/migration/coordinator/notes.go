@@ -19,7 +19,8 @@ import (
 
 // NotesOptions are the parts of a node that Notes use.
 type NotesOptions struct {
-	Store    Store // keeps the notes if it implements mailstore.Entries
+	Store    Store
+	Entries  mailstore.Entries // keeps the notes; nil if the node has no store
 	Director *director.Director
 	Proxy    *proxy.Proxy
 	Log      zerolog.Logger
@@ -62,8 +63,7 @@ const (
 
 // NewNotes returns Notes that know of no conflict until Follow runs.
 func NewNotes(o NotesOptions) *Notes {
-	entries, _ := o.Store.(mailstore.Entries)
-	return &Notes{o: o, entries: entries, due: make(chan struct{}, 1)}
+	return &Notes{o: o, entries: o.Entries, due: make(chan struct{}, 1)}
 }
 
 // prepare notes that a switch is about to be made.

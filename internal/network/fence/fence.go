@@ -6,8 +6,6 @@ import (
 	"errors"
 	"net"
 	"syscall"
-
-	"github.com/starling-mail/starling/internal/base/optional"
 )
 
 // Conn returns a connection that calls held before each write. If held returns an error, nothing
@@ -36,13 +34,13 @@ func (c *conn) Write(b []byte) (int, error) {
 func (c *conn) Close() error { return Close(c.Conn) }
 
 var (
-	_ optional.HalfCloser = (*conn)(nil)
-	_ syscall.Conn        = (*conn)(nil)
+	_ halfCloser   = (*conn)(nil)
+	_ syscall.Conn = (*conn)(nil)
 )
 
 // CloseWrite ends the sending half of the connection, or all of it if it has no halves.
 func (c *conn) CloseWrite() error {
-	if half, ok := c.Conn.(optional.HalfCloser); ok {
+	if half, ok := c.Conn.(halfCloser); ok {
 		return half.CloseWrite()
 	}
 	return c.Close()
@@ -54,4 +52,9 @@ func (c *conn) SyscallConn() (syscall.RawConn, error) {
 		return socket.SyscallConn()
 	}
 	return nil, errors.ErrUnsupported
+}
+
+// A halfCloser is a connection whose sending half can end alone.
+type halfCloser interface {
+	CloseWrite() error
 }

@@ -6,7 +6,7 @@ import (
 	"slices"
 	"time"
 
-	"github.com/starling-mail/starling/internal/base/optional"
+	"github.com/starling-mail/starling/internal/mailstore"
 	"github.com/starling-mail/starling/internal/network/shortage"
 	"github.com/starling-mail/starling/internal/proxy/connpool/scheduler"
 	"github.com/starling-mail/starling/internal/proxy/imapclient"
@@ -17,7 +17,7 @@ import (
 // A connectError means that a connection has failed before the server's greeting.
 type connectError struct{ error }
 
-var _ optional.ConnectError = connectError{}
+var _ mailstore.ConnectError = connectError{}
 
 func (e connectError) Unwrap() error { return e.error }
 

@@ -9,7 +9,7 @@ import (
 	"testing"
 	"time"
 
-	"github.com/starling-mail/starling/internal/base/optional"
+	"github.com/starling-mail/starling/internal/mailstore"
 	"github.com/starling-mail/starling/internal/proxy/connpool"
 	"github.com/starling-mail/starling/internal/proxy/deadaddresses"
 	"github.com/starling-mail/starling/internal/proxy/imapclient"
@@ -57,7 +57,7 @@ func TestKindsOfFailure(t *testing.T) {
 				f.set(func() { c.change(f) })
 				for range 2 {
 					_, err := s.Login(t.Context(), "ada", secret)
-					_, cannotConnect := errors.AsType[optional.ConnectError](err)
+					_, cannotConnect := errors.AsType[mailstore.ConnectError](err)
 					if err == nil || cannotConnect != c.cannotConnect {
 						t.Errorf("%v is a ConnectError: %t", err, cannotConnect)
 					}

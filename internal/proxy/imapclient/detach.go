@@ -13,7 +13,6 @@ import (
 
 	"github.com/emersion/go-imap/v2"
 
-	"github.com/starling-mail/starling/internal/base/optional"
 	"github.com/starling-mail/starling/internal/network/fence"
 	"github.com/starling-mail/starling/internal/network/nonblock"
 	"github.com/starling-mail/starling/internal/proxy/imaprelay"
@@ -87,7 +86,7 @@ func (d *detached) CloseWrite() error {
 	if secured, ok := d.Conn.(*tls.Conn); ok {
 		return secured.CloseWrite()
 	}
-	if socket, ok := d.pauses.socket.(optional.HalfCloser); ok {
+	if socket, ok := d.pauses.socket.(halfCloser); ok {
 		return socket.CloseWrite()
 	}
 	return errors.ErrUnsupported
@@ -142,4 +141,9 @@ func (d *detached) Completed(r imaprelay.Result) {
 	if ok && r.RenamedInbox {
 		observer.RenamedInbox()
 	}
+}
+
+// A halfCloser is a connection whose sending half can end alone.
+type halfCloser interface {
+	CloseWrite() error
 }

@@ -2,8 +2,6 @@ package imapclient
 
 import (
 	"net"
-
-	"github.com/starling-mail/starling/internal/base/optional"
 )
 
 // Type assertions find these methods, and would fail silently after a change to one.
@@ -22,6 +20,6 @@ var (
 	_ ender = (*Select)(nil)
 	_ ender = (*Unselect)(nil)
 
-	_ optional.HalfCloser             = (*detached)(nil)
+	_ halfCloser                      = (*detached)(nil)
 	_ interface{ NetConn() net.Conn } = (*detached)(nil) // for package park
 )

@@ -13,7 +13,6 @@ import (
 	"strings"
 
 	"github.com/starling-mail/starling/internal/auth"
-	"github.com/starling-mail/starling/internal/base/optional"
 	"github.com/starling-mail/starling/internal/frontend"
 )
 
@@ -94,7 +93,7 @@ func (r response) joined() string { return strings.Join(r.lines, " ") }
 // refusedError is the response of the user's server if it refuses a login. The client gets it.
 type refusedError struct{ response }
 
-var _ optional.ServerAnswer = refusedError{}
+var _ auth.ServerAnswer = refusedError{}
 
 func (e refusedError) Error() string {
 	return fmt.Sprintf("the server refuses the login: %q", e.joined())

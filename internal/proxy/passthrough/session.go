@@ -12,7 +12,6 @@ import (
 	"sync/atomic"
 	"time"
 
-	"github.com/starling-mail/starling/internal/base/optional"
 	"github.com/starling-mail/starling/internal/frontend"
 	"github.com/starling-mail/starling/internal/frontend/ending"
 	"github.com/starling-mail/starling/internal/telemetry/clientstage"
@@ -242,7 +241,7 @@ func (l *link) passDirection(pass func() error, to net.Conn, reason string, ende
 		return
 	}
 	ended <- passEnd{reason, nil}
-	half, ok := to.(optional.HalfCloser)
+	half, ok := to.(halfCloser)
 	if ok && l.client.ctx.Err() == nil {
 		half.CloseWrite() // the other side may still answer
 	}
@@ -288,4 +287,9 @@ func (t *Target) lostReason() frontend.Reason {
 		return frontend.Moved
 	}
 	return frontend.Reason(err.Error() + ", log in again")
+}
+
+// A halfCloser is a connection whose sending half can end alone.
+type halfCloser interface {
+	CloseWrite() error
 }

@@ -302,7 +302,11 @@ func TestWatchStates(t *testing.T) {
 		in := s.idleIn("INBOX", "Work")
 		delivered := time.Now()
 		in.arrives(withinPoll, "Work")
-		got := s.nodes[0].store.WatchStates(upstream.AccountID("distant", "ada"))
+		var got []upstream.WatchState
+		for _, w := range s.nodes[0].store.AccountsOf("ada")[0].Watches {
+			got = append(got, w.WatchState)
+		}
+		slices.SortFunc(got, func(a, b upstream.WatchState) int { return strings.Compare(a.Mailbox, b.Mailbox) })
 		if len(got) != 2 || !got[1].Reported.After(delivered) {
 			s.Fatalf("%+v", got)
 		}

@@ -31,6 +31,10 @@ type others struct{ mailstore.Empty }
 
 func (s *contractStore) Stats() mailstore.Stats { return s.others.Stats() }
 
+func (s *contractStore) ForMailbox(ctx context.Context, _ mailbox.AccountID, box mailbox.ID) (context.Context, bool) {
+	return s.Store.ForMailbox(ctx, box)
+}
+
 // AddUser logs in as one of the server's users.
 func (s *contractStore) AddUser(ctx context.Context, _ mailbox.User, _ []mailstore.NewMailbox) (mailbox.User, error) {
 	name := s.next()

@@ -24,13 +24,3 @@ func (s *Store) LoginOf(remote netip.Addr, name, password string) RoutedLogin {
 func (s *Store) LogInAs(ctx context.Context, name, password string) (mailbox.User, error) {
 	return s.LogIn(ctx, s.LoginOf(netip.Addr{}, name, password))
 }
-
-// WatchStates is userAccount.watchStates.
-func (s *Store) WatchStates(account mailbox.AccountID) []WatchState {
-	s.mu.Lock()
-	defer s.mu.Unlock()
-	if acc := s.accounts[account]; acc != nil {
-		return acc.watchStates()
-	}
-	return nil
-}

@@ -35,8 +35,8 @@ func (r *clusterNode) Receive(events []mailbox.Event)      { r.bus.Receive(event
 func (r *clusterNode) Lost(keys ...eventbus.Key)           { r.bus.Lost(keys...) }
 func (r *clusterNode) Compare()                            { r.bus.Compare() }
 func (r *clusterNode) End(context.Context) (string, error) { return "", nil }
-func (r *clusterNode) Read(ctx context.Context, _ string, _ int) ([]mailbox.Event, string, error) {
-	return r.store.Compare(ctx), "", nil
+func (r *clusterNode) Read(_ context.Context, _ string, _ int) ([]mailbox.Event, string, error) {
+	return nil, "", nil
 }
 
 // takeover is the value of StoreOptions.Takeover on each clusterNode.

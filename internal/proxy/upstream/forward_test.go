@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"github.com/starling-mail/starling/internal/events/webhook"
+	"github.com/starling-mail/starling/internal/mailstore"
 	"github.com/starling-mail/starling/internal/mailstore/routed"
 	"github.com/starling-mail/starling/internal/proxy/upstream"
 	"github.com/starling-mail/starling/mailbox"
@@ -338,7 +339,7 @@ func TestNoFallbackToAnotherCredential(t *testing.T) {
 		// A webhook reads the names with the credential that has seen the mailbox.
 		var event mailbox.Event
 		s.set(func() { event = s.published[len(s.published)-1] })
-		names := webhook.NewNames(routed.New(routed.None{}, store))
+		names := webhook.NewNames(routed.New(mailstore.Empty{}, store))
 		if box, err := names.Mailbox(s.Context(), account, event.Mailbox); box.Name != "INBOX" || err != nil {
 			t.Errorf("the name for an event: got %q and %v, want INBOX", box.Name, err)
 		}

@@ -55,13 +55,6 @@ func (s *Store) Page(
 	return b.source.page(ctx, uids, limit, p)
 }
 
-// Body implements mailstore.Messages. It always fails, since clients read messages through the
-// account's mailstore.Backend.
-func (s *Store) Body(context.Context, mailbox.ID, imap.UID) (mailstore.Body, error) {
-	const text = "messages can only be read from their server, by FETCH"
-	return nil, &mailbox.Error{Kind: mailbox.Cannot, Op: "read message", Text: text}
-}
-
 // appended returns the result of an APPEND to a mailbox with this earlier status. It has no
 // UIDs if the server's APPENDUID is missing or wrong.
 func (s *Store) appended(ctx context.Context, b *box, before *imapclient.StatusData, cmd *imapclient.Append) mailstore.Appended {

@@ -420,7 +420,6 @@ func TestQuota(t *testing.T) {
 			c.want.Account = s.accountID
 			same(t, "quota", q, c.want)
 		}
-		s.kind(s.SetQuota(s.Context(), s.accountID, nil), mailbox.NoPerm)
 	})
 }
 

@@ -11,7 +11,7 @@ import (
 	"github.com/starling-mail/starling/mailbox"
 )
 
-// Quota implements mailstore.Quotas. If several limits apply to INBOX, it returns the limit with
+// Quota is that of mailstore.Quotas. If several limits apply to INBOX, it returns the limit with
 // the least room. Without quota on the server there is no limit.
 func (s *Store) Quota(ctx context.Context, account mailbox.AccountID) (mailbox.Quota, error) {
 	const op = "read quota"
@@ -88,20 +88,4 @@ func times(n, unit int64) int64 {
 		return math.MaxInt64
 	}
 	return n * unit
-}
-
-// SetQuota implements mailstore.Quotas. It always fails, since the server's administrator sets
-// quotas.
-func (s *Store) SetQuota(ctx context.Context, account mailbox.AccountID, _ *mailbox.QuotaLimits) error {
-	if s.session(ctx, account) == nil {
-		return s.noUser(ctx, "set quota")
-	}
-	return &mailbox.Error{Kind: mailbox.NoPerm, Op: "set quota", Text: "quotas are set at the server that keeps the mail"}
-}
-
-// RecountQuota implements mailstore.Quotas. It only reads the usage, which the server counts
-// itself.
-func (s *Store) RecountQuota(ctx context.Context, account mailbox.AccountID, _ bool) (was, is mailbox.QuotaUsage, err error) {
-	q, err := s.Quota(ctx, account)
-	return q.Usage, q.Usage, err
 }

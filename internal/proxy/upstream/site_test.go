@@ -19,6 +19,7 @@ import (
 	"github.com/starling-mail/starling/e2e/upstreamtest"
 	"github.com/starling-mail/starling/eventbus"
 	"github.com/starling-mail/starling/internal/auth"
+	"github.com/starling-mail/starling/internal/mailstore"
 	"github.com/starling-mail/starling/internal/mailstore/memory"
 	"github.com/starling-mail/starling/internal/mailstore/routed"
 	"github.com/starling-mail/starling/internal/proxy/connpool"
@@ -299,7 +300,7 @@ func (n *siteNode) start(change func(*upstream.ServerOptions)) {
 		return u, err
 	}
 	n.ln = imaptest.NewListener()
-	upstreamtest.Serve(n.site.T, n.ln, upstreamtest.Server{Store: routed.New(routed.None{}, store), Bus: n.bus, Verify: verify})
+	upstreamtest.Serve(n.site.T, n.ln, upstreamtest.Server{Store: routed.New(mailstore.Empty{}, store), Bus: n.bus, Verify: verify})
 }
 
 // publish passes events to the other nodes later than a request would arrive.

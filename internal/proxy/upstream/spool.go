@@ -126,7 +126,7 @@ func (in intake) Write(b []byte) (int, error) {
 	case size > in.limit:
 		return 0, &mailbox.Error{Kind: mailbox.TooBig, Op: "receive"}
 	}
-	if more := size - d.Memory - d.reserved; more > 0 {
+	if more := size - d.Spool.Memory - d.reserved; more > 0 {
 		if err := d.owner.reserve(d, more); err != nil {
 			return 0, err
 		}
@@ -142,3 +142,6 @@ func (d *draft) Discard() {
 		d.owner.release(d)
 	}
 }
+
+// Memory implements mailstore.Draft.
+func (d *draft) Memory() int64 { return d.Size() }

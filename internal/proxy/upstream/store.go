@@ -212,7 +212,3 @@ func (s *Store) noUser(ctx context.Context, op string) error {
 
 // errNoBox returns the error for an unknown mailbox.
 func errNoBox(op string) error { return &mailbox.Error{Kind: mailbox.NonExistent, Op: op} }
-
-// Compare returns nil. Each node reads the changes for its own clients from the server, so a lost event
-// of another node needs no repair.
-func (s *Store) Compare(context.Context) []mailbox.Event { return nil }

@@ -1,8 +1,6 @@
 package upstream
 
 import (
-	"cmp"
-	"slices"
 	"time"
 
 	"github.com/starling-mail/starling/internal/mailstore"
@@ -29,21 +27,6 @@ type WatchState struct {
 	Failing bool
 	// Reported is when Method last showed a change; zero if it has not.
 	Reported time.Time
-}
-
-// watchStates returns the mailboxes of an account that this node watches, sorted by name. A mailbox
-// appears once for each credential that watches it. Store.mu is held.
-func (acc *userAccount) watchStates() (states []WatchState) {
-	for _, sess := range acc.sessions {
-		if sess.watcher == nil {
-			continue
-		}
-		for _, w := range sess.watcher.states() {
-			states = append(states, w.WatchState)
-		}
-	}
-	slices.SortStableFunc(states, func(x, y WatchState) int { return cmp.Compare(x.Mailbox, y.Mailbox) })
-	return states
 }
 
 func (a *accountWatcher) states() []ExplainedWatch {

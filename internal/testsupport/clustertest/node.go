@@ -18,6 +18,7 @@ import (
 	"github.com/starling-mail/starling/internal/events/durable"
 	"github.com/starling-mail/starling/internal/mailstore"
 	"github.com/starling-mail/starling/internal/mailstore/memory"
+	"github.com/starling-mail/starling/internal/testsupport/fakes"
 	"github.com/starling-mail/starling/internal/testsupport/imaptest"
 	"github.com/starling-mail/starling/internal/tracker"
 	"github.com/starling-mail/starling/mailbox"
@@ -109,7 +110,7 @@ func (n *node) start() {
 	i.server, err = imapserver.New(imapserver.Options{
 		Store:    i.store,
 		Trackers: i.trackers,
-		Auth:     anyPassword{i.store},
+		Auth:     anyPassword{store: i.store},
 		Settings: imapserver.DefaultSettings(),
 		Log:      log,
 	})
@@ -378,7 +379,10 @@ func (f feed) Read(ctx context.Context, after string, limit int) ([]mailbox.Even
 }
 
 // An anyPassword accepts every user of the store with any password.
-type anyPassword struct{ store mailstore.Store }
+type anyPassword struct {
+	fakes.PlainLogins
+	store mailstore.Store
+}
 
 // Mechanisms implements imapserver.Authenticator.
 func (anyPassword) Mechanisms() []string { return auth.Mechanisms() }

@@ -43,7 +43,7 @@ func startSharing(t *testing.T, w *memory.World, network *Network, number int) (
 		return nil
 	}})
 	i.trackers = tracker.New(tracker.Options{Store: i.store, Bus: i.bus, Log: zerolog.Nop()})
-	if i.server, err = imapserver.New(imapserver.Options{Store: i.store, Trackers: i.trackers, Auth: anyPassword{i.store}, Settings: imapserver.DefaultSettings(),
+	if i.server, err = imapserver.New(imapserver.Options{Store: i.store, Trackers: i.trackers, Auth: anyPassword{store: i.store}, Settings: imapserver.DefaultSettings(),
 		Sharing: shared, Log: zerolog.Nop()}); err != nil {
 		t.Fatal(err)
 	}

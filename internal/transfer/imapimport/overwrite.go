@@ -5,7 +5,6 @@ import (
 
 	"github.com/emersion/go-imap/v2"
 
-	"github.com/starling-mail/starling/internal/base/optional"
 	"github.com/starling-mail/starling/mailbox"
 )
 
@@ -56,14 +55,10 @@ func (imp *folderImport) differentFlags(ctx context.Context) (deltas, error) {
 // changedFlags is differentFlags for the local messages that have changed since the last comparison.
 // It reports whether these are known.
 func (imp *folderImport) changedFlags(ctx context.Context) (need deltas, known bool, err error) {
-	reader, ok := imp.Store.(optional.ChangeReader)
-	if !ok || imp.record.compared == 0 {
+	if imp.record.compared == 0 {
 		return nil, false, nil
 	}
-	change, err := reader.ChangesSince(ctx, imp.record.box, imp.record.compared)
-	if mailbox.KindOf(err) == mailbox.Cannot { // a running server of an earlier version
-		return nil, false, nil
-	}
+	change, err := imp.Store.ChangesSince(ctx, imp.record.box, imp.record.compared)
 	if change == nil {
 		return nil, false, err
 	}

@@ -21,4 +21,9 @@ type Store interface {
 	ChangeFlags(ctx context.Context, box mailbox.ID, uids imap.UIDSet, add, remove mailbox.Flags) error
 	// Remove expunges messages, even if they do not have the flag \Deleted.
 	Remove(ctx context.Context, box mailbox.ID, uids imap.UIDSet) error
+	// ChangesSince returns the changes after a mod-sequence, or nil if they are not known.
+	ChangesSince(ctx context.Context, box mailbox.ID, since mailbox.ModSeq) (*mailbox.Change, error)
+	// Delete deletes a mailbox, and Unsubscribe a subscription.
+	Delete(ctx context.Context, name string) error
+	Unsubscribe(ctx context.Context, name string) error
 }

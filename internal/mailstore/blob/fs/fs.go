@@ -308,3 +308,9 @@ func failure(op string, err error) error {
 	}
 	return &mailbox.Error{Kind: kind, Op: op, Text: text, Err: fmt.Errorf("blob/fs: %w", err)}
 }
+
+// IsRemote implements blob.Store.
+func (*Store) IsRemote() bool { return false }
+
+// Replaced implements blob.Store. A Store does not watch its directory.
+func (*Store) Replaced() bool { return false }

@@ -248,3 +248,9 @@ func (s *Store) doomed(id blob.ID) bool {
 	h := s.open[id]
 	return h != nil && h.doomed
 }
+
+// IsRemote implements blob.Store.
+func (*Store) IsRemote() bool { return true }
+
+// Replaced implements blob.Store. A bucket has no directory.
+func (*Store) Replaced() bool { return false }

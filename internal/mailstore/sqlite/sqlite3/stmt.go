@@ -8,8 +8,6 @@ import (
 
 	"modernc.org/libc"
 	lib "modernc.org/sqlite/lib"
-
-	"github.com/starling-mail/starling/internal/base/optional"
 )
 
 // A Stmt is a prepared statement of a Conn. Usage:
@@ -158,7 +156,7 @@ func (s *Stmt) Scan(dest ...any) error {
 			*d = time.UnixMicro(s.Int(i))
 		case *[]byte:
 			*d = bytes.Clone(s.Bytes(i))
-		case optional.BytesScanner:
+		case BytesScanner:
 			if err := d.ScanBytes(s.Bytes(i)); err != nil {
 				return err
 			}
@@ -181,3 +179,8 @@ func bytesAt(p uintptr, n int) []byte { return unsafe.Slice((*byte)(pointer(p)),
 // pointer converts an address in C memory into a pointer. Go's collector neither moves nor frees
 // this memory, which go vet cannot know from a uintptr.
 func pointer(p uintptr) unsafe.Pointer { return *(*unsafe.Pointer)(unsafe.Pointer(&p)) }
+
+// A BytesScanner is a destination for a column that takes the column's bytes.
+type BytesScanner interface {
+	ScanBytes(b []byte) error
+}
