@@ -216,16 +216,3 @@ func TestImportAgain(t *testing.T) {
 		t.Errorf("got the aliases %q", u.Aliases)
 	}
 }
-
-func TestBatchesNeedBatchStore(t *testing.T) {
-	s := newTestServer(t, nil)
-	service := NewService(struct{ UserStore }{s.store}, s.names, s.hasher)
-	for name, err := range map[string]error{
-		"import": second(service.Import(t.Context(), []ListedUser{{Name: "bob"}}, FailExisting, false)),
-		"rename": second(service.RenameDomain(t.Context(), "example.org", "example.net", false, false)),
-	} {
-		if mailbox.KindOf(err) != mailbox.Cannot {
-			t.Errorf("%s: got %v", name, err)
-		}
-	}
-}

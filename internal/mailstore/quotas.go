@@ -41,7 +41,7 @@ type SharedQuotas interface {
 
 // A QuotaReader reads all quotas of an account together.
 type QuotaReader interface {
-	// AllQuotas returns the results of Quota, without Kept, and of SharedQuotasOf. It sends only one
-	// request to a database.
+	// AllQuotas returns the results of Quota, without Kept, and the shared quotas that apply to the
+	// account, sorted by name. It sends only one request to a database.
 	AllQuotas(ctx context.Context, account mailbox.AccountID) (own mailbox.Quota, shared []mailbox.SharedQuota, err error)
 }

@@ -150,3 +150,7 @@ func TestProgress(t *testing.T) {
 		t.Errorf("%+v: %q", out, effects(e))
 	}
 }
+
+func (*fakeStore) ForMailbox(ctx context.Context, _ mailbox.AccountID, _ mailbox.ID) (context.Context, bool) {
+	return ctx, true
+}

@@ -48,9 +48,7 @@ func testWriters(f *fixture) {
 		})
 	}
 	wg.Wait()
-	was, is, err := f.store.RecountQuota(f.ctx, a, false)
-	f.must(err)
-	f.equal("quota", was, is)
+	f.recount(a)
 }
 
 // overtaken reports whether another server has refused to copy messages because another client has

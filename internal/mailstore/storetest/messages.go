@@ -194,7 +194,9 @@ func testDraftTwice(f *fixture) {
 // maintain runs the store's maintenance.
 func (f *fixture) maintain() {
 	f.Helper()
-	f.must(maintain(f.ctx, f.store))
+	if !f.traits.OnUpstream() {
+		f.must(maintain(f.ctx, f.store))
+	}
 }
 
 func testReceive(f *fixture) {

@@ -38,9 +38,7 @@ func testRefusedWriters(f *fixture) {
 		})
 	}
 	all.Wait()
-	was, is, err := f.store.RecountQuota(f.ctx, a, false)
-	f.must(err)
-	f.equal("quota", was, is)
+	f.recount(a)
 }
 
 // tryChange makes a random change of two mailboxes. The store may refuse the change, because of too

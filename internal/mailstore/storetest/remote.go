@@ -63,6 +63,16 @@ func (f *fixture) usage(a mailbox.AccountID, want mailbox.QuotaUsage) {
 	}
 }
 
+// recount checks that the usage of an account is that of its mail, unless another server counts it.
+func (f *fixture) recount(a mailbox.AccountID) {
+	f.Helper()
+	if f.gives(OwnQuotas) {
+		was, is, err := f.store.RecountQuota(f.ctx, a, false)
+		f.must(err)
+		f.equal("quota", was, is)
+	}
+}
+
 // counts compares the counts that the accounts have.
 func (f *fixture) counts(got, want mailbox.Counts) {
 	f.Helper()
