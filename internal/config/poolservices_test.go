@@ -3,7 +3,7 @@ package config
 import "testing"
 
 func TestServicesFollowTheUser(t *testing.T) {
-	pool := Upstream{Servers: []string{"a.example.org", "[2001:db8::1]:1993"}}
+	pool := Upstream{Servers: []string{"a.example.org", "[2001:db8::1]:1993", "twice.example.org:1", "twice.example.org:2"}}
 	for service, want := range map[string]string{
 		"":                                  "",
 		":24":                               ":24",
@@ -11,6 +11,7 @@ func TestServicesFollowTheUser(t *testing.T) {
 		"[2001:db8::1]:24":                  ":24",
 		StartTLSPrefix + "a.example.org:24": StartTLSPrefix + ":24",
 		"mta.example.org:24":                "mta.example.org:24",
+		"twice.example.org:24":              "twice.example.org:24",
 		"unix:/run/lmtp":                    "unix:/run/lmtp",
 	} {
 		if got := pool.withoutPoolHost(service); got != want {

@@ -130,7 +130,12 @@ func (u *Upstream) withoutPoolHost(service string) string {
 	address := strings.TrimPrefix(service, StartTLSPrefix)
 	host, port, err := net.SplitHostPort(address)
 	isThatHost := func(server string) bool { return strings.EqualFold(hostport.Host(server), host) }
-	if err != nil || !slices.ContainsFunc(u.ServerAddresses(), isThatHost) {
+	servers := u.ServerAddresses()
+	first := slices.IndexFunc(servers, isThatHost)
+	if err != nil || first < 0 {
+		return service
+	}
+	if slices.ContainsFunc(servers[first+1:], isThatHost) { // the port belongs to only one of them: check-config warns
 		return service
 	}
 	return strings.TrimSuffix(service, address) + ":" + port
