@@ -74,7 +74,8 @@ func showAll[T any](a *app, o admin.Operation[[]T], columns string, row func(T) 
 
 // writeTable writes a table. Tabs separate the names of the columns.
 func writeTable[T any](out io.Writer, list []T, columns string, row func(T) []any) error {
-	w := tabwriter.NewWriter(out, 0, 0, 2, ' ', 0)
+	buffered := bufio.NewWriter(out) // a tabwriter writes each cell by itself
+	w := tabwriter.NewWriter(buffered, 0, 0, 2, ' ', 0)
 	fmt.Fprintln(w, columns)
 	format := strings.Repeat("%v\t", strings.Count(columns, "\t")) + "%v\n"
 	for _, item := range list {
@@ -84,7 +85,10 @@ func writeTable[T any](out io.Writer, list []T, columns string, row func(T) []an
 		}
 		fmt.Fprintf(w, format, cells...)
 	}
-	return w.Flush()
+	if err := w.Flush(); err != nil {
+		return err
+	}
+	return buffered.Flush()
 }
 
 // minuteOf returns a time for a table, or "" for the zero time.
