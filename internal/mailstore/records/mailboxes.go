@@ -202,7 +202,7 @@ func (s *Store) Rename(ctx context.Context, account mailbox.AccountID, from, to 
 		// "from/" and "from0", because 0 follows the slash in ASCII.
 		t.Exec(`SELECT 1 FROM mailboxes
 			WHERE account = (SELECT account FROM accounts WHERE id = $1)
-				AND (name = $2 OR name > $2 || '/' AND name < $2 || '0')
+				AND name >= $2 AND name < $2 || '0' AND (name = $2 OR name > $2 || '/')
 			ORDER BY id FOR UPDATE`, account[:], from)
 		a, err := t.Account(op, account)
 		if err != nil {
