@@ -30,9 +30,6 @@ type SharedQuotas interface {
 	// SharedQuotaList returns all shared quotas, sorted by name.
 	SharedQuotaList(ctx context.Context) ([]mailbox.SharedQuota, error)
 
-	// SharedQuotasOf returns the shared quotas that apply to an account, sorted by name.
-	SharedQuotasOf(ctx context.Context, account mailbox.AccountID) ([]mailbox.SharedQuota, error)
-
 	// SetSharedQuota changes the shared quota with this name. If there is none, SetSharedQuota
 	// first creates one without limits. The error is of kind Cannot if mailbox.CheckSharedQuota
 	// refuses the name. A limit of mailbox.KeepLimit stays as it is.
@@ -44,7 +41,7 @@ type SharedQuotas interface {
 
 // A QuotaReader reads all quotas of an account together.
 type QuotaReader interface {
-	// AllQuotas returns the results of Quota, without Kept, and of SharedQuotasOf. It sends only one
-	// request to a database.
+	// AllQuotas returns the results of Quota, without Kept, and the shared quotas that apply to the
+	// account, sorted by name. It sends only one request to a database.
 	AllQuotas(ctx context.Context, account mailbox.AccountID) (own mailbox.Quota, shared []mailbox.SharedQuota, err error)
 }
