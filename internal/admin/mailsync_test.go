@@ -6,7 +6,6 @@ import (
 	"github.com/emersion/go-imap/v2"
 
 	"github.com/starling-mail/starling/internal/transfer"
-	"github.com/starling-mail/starling/internal/transfer/imapimport"
 	"github.com/starling-mail/starling/mailbox"
 )
 
@@ -20,11 +19,11 @@ func TestMailSync(t *testing.T) {
 			if _, err := Do(ctx, c, NewUser{Name: name}); err != nil {
 				t.Fatal(err)
 			}
-			m, err := c.Mail(ctx, name)
+			store, err := c.Mail(ctx, name)
 			if err != nil {
 				t.Fatal(err)
 			}
-			store := m.(imapimport.Store)
+
 			box, err := store.CreateFor(ctx, "Gesendet", []imap.MailboxAttr{imap.MailboxAttrSent})
 			if err != nil || len(box.SpecialUse) != 1 || box.SpecialUse[0] != imap.MailboxAttrSent {
 				t.Fatalf("%+v %v", box, err)

@@ -10,7 +10,6 @@ import (
 	"github.com/starling-mail/starling/internal/admin"
 	"github.com/starling-mail/starling/internal/auth"
 	"github.com/starling-mail/starling/internal/status"
-	"github.com/starling-mail/starling/internal/transfer/imapimport"
 	"github.com/starling-mail/starling/mailbox"
 )
 
@@ -139,7 +138,7 @@ func TestMailboxesThatAge(t *testing.T) {
 	s.Admin().DefaultMailboxes = defaultMailboxes(s.config.Load())
 	mail, err := s.Admin().Mail(t.Context(), "ada")
 	s.must(err)
-	_, err = mail.(imapimport.Store).CreateFor(t.Context(), "Gesendet", []imap.MailboxAttr{imap.MailboxAttrSent})
+	_, err = mail.CreateFor(t.Context(), "Gesendet", []imap.MailboxAttr{imap.MailboxAttrSent})
 	s.must(err)
 	if got, _ := c.do(`LIST (SPECIAL-USE) "" *`); strings.Count(got, "Sent") != 1 || !strings.Contains(got, "Gesendet") {
 		t.Errorf("special uses after an import: %s", got)

@@ -13,7 +13,7 @@ import (
 // RunEntries tests a store that implements mailstore.Entries.
 func RunEntries(t *testing.T, open func(t *testing.T, o Options) mailstore.Store) {
 	f := &fixture{T: t, ctx: t.Context(), store: open(t, Options{Publish: func([]mailbox.Event) {}})}
-	s, a := f.store.(mailstore.Entries), mailbox.NewAccountID()
+	s, a := f.store, mailbox.NewAccountID()
 	set := func(kind, key, value string, err error, events ...mailbox.Event) error {
 		return s.ChangeEntry(f.ctx, kind, a, key, func([]byte) ([]byte, []mailbox.Event, error) { return []byte(value), events, err })
 	}

@@ -287,7 +287,7 @@ func bring(t *testing.T, there *oldServer, f func(n *localAccount)) {
 		if err != nil {
 			t.Fatal(err)
 		}
-		f(&localAccount{T: t, oldServer: there, store: mail.(imapimport.Store), addr: "old.example.org:143", folder: dir, retryFor: time.Hour})
+		f(&localAccount{T: t, oldServer: there, store: mail, addr: "old.example.org:143", folder: dir, retryFor: time.Hour})
 		store.Close()
 	})
 }

@@ -61,7 +61,7 @@ func (s *site) open(dir string) {
 func (s *site) findAccount() {
 	mail, err := s.service.Mail(s.Context(), "ada")
 	s.must(err)
-	s.store = mail.(imapimport.Store)
+	s.store = mail
 }
 
 func (s *site) backUp() {
