@@ -246,19 +246,13 @@ func TestEmptyMessage(t *testing.T) {
 
 // A rowCounter is a store that counts the rows that are read.
 type rowCounter struct {
-	changeReader
-	rows int
-}
-
-type changeReader interface {
 	imapimport.Store
-	ChangesSince(context.Context, mailbox.ID, mailbox.ModSeq) (*mailbox.Change, error)
-	RaiseModSeq(context.Context, mailbox.ID, mailbox.ModSeq) error
+	rows int
 }
 
 func (c *rowCounter) Rows(ctx context.Context, box mailbox.ID, from imap.UID) iter.Seq2[transfer.Row, error] {
 	return func(yield func(transfer.Row, error) bool) {
-		for row, err := range c.changeReader.Rows(ctx, box, from) {
+		for row, err := range c.Store.Rows(ctx, box, from) {
 			c.rows++
 			if !yield(row, err) {
 				return
@@ -288,7 +282,7 @@ func TestExactCost(t *testing.T) {
 			} {
 				step.change()
 				store := n.store
-				counter := &rowCounter{changeReader: store.(changeReader)}
+				counter := &rowCounter{Store: store}
 				n.store = counter
 				n.whole()
 				n.store = store

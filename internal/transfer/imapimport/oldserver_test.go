@@ -287,7 +287,8 @@ func bring(t *testing.T, there *oldServer, f func(n *localAccount)) {
 		if err != nil {
 			t.Fatal(err)
 		}
-		f(&localAccount{T: t, oldServer: there, store: mail, addr: "old.example.org:143", folder: dir, retryFor: time.Hour})
+		// Without a log in the store, these tests can lose the state. restore_test.go has the log.
+		f(&localAccount{T: t, oldServer: there, store: withoutLogs{mail}, addr: "old.example.org:143", folder: dir, retryFor: time.Hour})
 		store.Close()
 	})
 }

@@ -86,7 +86,7 @@ func (s *site) restoreUser() {
 	s.findAccount()
 }
 
-// withoutLogs is a store that cannot keep a State, like a running server of an earlier version.
+// withoutLogs is a store that cannot keep a State.
 type withoutLogs struct{ imapimport.Store }
 
 // wholeToFile is whole, with the State in its file.
