@@ -61,7 +61,7 @@ func (s *site) open(dir string) {
 func (s *site) findAccount() {
 	mail, err := s.service.Mail(s.Context(), "ada")
 	s.must(err)
-	s.store = mail.(imapimport.Store)
+	s.store = mail
 }
 
 func (s *site) backUp() {
@@ -86,7 +86,7 @@ func (s *site) restoreUser() {
 	s.findAccount()
 }
 
-// withoutLogs is a store that cannot keep a State, like a running server of an earlier version.
+// withoutLogs is a store that cannot keep a State.
 type withoutLogs struct{ imapimport.Store }
 
 // wholeToFile is whole, with the State in its file.
