@@ -167,9 +167,15 @@ func (d *Director) unfinishedOn(u *user, list []choice, last uint64) *server {
 
 // keeps reports whether the last server keeps a user who would otherwise get the server next.
 func (s *server) keeps(u *user, next *server) bool {
-	isFull := slices.ContainsFunc(s.statuses, func(status health.Status) bool { return conditionOf(status) == full })
-	if !isFull && s.condition < failing && !s.health.FailedFor(u.name) {
+	if s.worksFor(u) {
 		return true
 	}
-	return next.hangs || next.conditionFor(u) >= s.conditionFor(u)
+	nextIsBetter := !next.hangs && next.conditionFor(u) < s.conditionFor(u)
+	return !nextIsBetter
+}
+
+// worksFor reports whether no node finds the server full, and it fails neither for all users nor for u.
+func (s *server) worksFor(u *user) bool {
+	isFull := slices.ContainsFunc(s.statuses, func(status health.Status) bool { return conditionOf(status) == full })
+	return !isFull && s.condition < failing && !s.health.FailedFor(u.name)
 }
