@@ -51,7 +51,8 @@ func (s *Source) refusesOtherPassword(ctx context.Context, l Login) (bool, error
 	l.Password = passwordLike(l.Password)
 	l.isProbe = true
 	e, err := s.ask(ctx, l, true)
-	if err != nil && !errors.Is(err, ErrRefused) && !errors.Is(err, auth.ErrCredentials) {
+	isVerdict := errors.Is(err, ErrRefused) || errors.Is(err, auth.ErrCredentials) || errors.Is(err, errEntry)
+	if err != nil && !isVerdict {
 		return false, fmt.Errorf("with a made-up password (see probe_passwords): %w", err)
 	}
 	refuses := err != nil || e.Disabled || e.NoLogin

@@ -109,6 +109,7 @@ func TestNoPassword(t *testing.T) {
 		{columns: "'Y' AS nopassword, {password} <> 'own' AS nologin", password: "own"},
 		{columns: "{password} = 'own' AS nopassword, NULL AS password", password: "own"},
 		{columns: "{password} = 'own' AS nopassword", password: "own"},
+		{columns: "CASE WHEN {password} <> 'own' THEN 'x' END AS password, 1 AS nopassword", password: "own"},
 		{columns: "'Y' AS nopassword, 0 AS allowed", password: "secret", want: auth.ErrCredentials},
 		{columns: "'Y' AS nopassword, 1 AS disabled, 0 AS disabled", password: "secret", want: auth.ErrDisabled},
 		{columns: "'Y' AS nopassword, {password} AS userdb_key", password: "wrong", want: auth.ErrCredentials},
@@ -186,5 +187,9 @@ func TestSQLProbes(t *testing.T) {
 	s, _ = setOf(t, newSQL(t, dsn, "CALL check_pin({local}, {password}, NULL)"))
 	if _, err := s.Verify(t.Context(), netip.Addr{}, "ada@example.org", "1234"); err != nil {
 		t.Errorf("a procedure that takes a number and commits: %v", err)
+	}
+	s, _ = setOf(t, newSQL(t, dsn, "SELECT 1 / ({password} = 'secret')::int AS allowed WHERE {user} <> ''"))
+	if _, err := s.Verify(t.Context(), netip.Addr{}, "ada@example.org", "secret"); err != nil {
+		t.Errorf("a query that fails on wrong passwords: %v", err)
 	}
 }

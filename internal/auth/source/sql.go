@@ -133,7 +133,7 @@ func (s *SQL) Find(ctx context.Context, l Login) (Entry, error) {
 		return Entry{}, ErrNoLookup
 	}
 	r, err := s.row(ctx, l)
-	if errors.Is(err, ErrUnknown) && s.checksPassword() || l.isProbe && isRaised(err) {
+	if errors.Is(err, ErrUnknown) && s.checksPassword() || l.isProbe && refusesValue(err) {
 		return r.Entry, ErrRefused
 	}
 	if s.byDomain && r.isPersonal() {
@@ -255,7 +255,7 @@ func (s *SQL) queryAndRollBack(ctx context.Context, args []any) (row, error) {
 	}
 	defer tx.Rollback()
 	r, err := queryRow(ctx, tx, s.query, args)
-	if hasTriedToCommit(err) {
+	if controlsTransaction(err) {
 		return row{}, errNoTransaction
 	}
 	return r, err

@@ -2,6 +2,7 @@ package source
 
 import (
 	"errors"
+	"slices"
 	"strings"
 
 	"github.com/go-sql-driver/mysql"
@@ -41,20 +42,33 @@ func comparesPassword(query string) bool {
 	return strings.Count(query, "{password}") > passed
 }
 
-// isRaised reports whether a stored procedure has raised the error, as some do for a wrong password.
-func isRaised(err error) bool {
+// sqlState returns the standard code of a database's error, or "".
+func sqlState(err error) string {
 	if e, ok := errors.AsType[*pgconn.PgError](err); ok {
-		const plpgsqlClass, authorizationClass = "P0", "28"
-		return strings.HasPrefix(e.Code, plpgsqlClass) || strings.HasPrefix(e.Code, authorizationClass)
+		return e.Code
 	}
-	const signalException = 1644
-	e, ok := errors.AsType[*mysql.MySQLError](err)
-	return ok && e.Number == signalException
+	if e, ok := errors.AsType[*mysql.MySQLError](err); ok {
+		return string(e.SQLState[:])
+	}
+	return ""
 }
 
-// hasTriedToCommit reports whether PostgreSQL has refused a procedure's COMMIT inside a transaction.
-func hasTriedToCommit(err error) bool {
-	const invalidTransactionTermination = "2D000"
-	e, ok := errors.AsType[*pgconn.PgError](err)
-	return ok && e.Code == invalidTransactionTermination
+// refusesValue reports whether the query has failed because of its values, as some do for a wrong password.
+func refusesValue(err error) bool {
+	if e, ok := errors.AsType[*mysql.MySQLError](err); ok && e.Number == mysqlSignal {
+		return true
+	}
+	const data, authorization, externalRoutine, plpgsql = "22", "28", "39", "P0"
+	isOfClass := func(class string) bool { return strings.HasPrefix(sqlState(err), class) }
+	return slices.ContainsFunc([]string{data, authorization, externalRoutine, plpgsql}, isOfClass)
+}
+
+// mysqlSignal is the number of an error that a procedure has raised, with any SQLSTATE.
+const mysqlSignal = 1644
+
+// controlsTransaction reports whether a procedure has failed because it begins or ends a transaction itself.
+func controlsTransaction(err error) bool {
+	const activeTransaction, invalidTermination = "25001", "2D000"
+	state := sqlState(err)
+	return state == activeTransaction || state == invalidTermination
 }
