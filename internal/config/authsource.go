@@ -33,7 +33,7 @@ type AuthSource struct {
 	// The address of the source, which these kinds require. For LDAP, give one or more URLs such as
 	// `ldaps://ldap.example.org`, separated by spaces; if one fails, the next is used. An `http`
 	// source receives a POST with the JSON fields `user`, `password` and `address`, and must answer
-	// 200 with `{"success": true}` (at most 64 KiB) for a correct password, and 401 or `false` otherwise.
+	// 200 with `{"success": true}` (at most 1 MiB) for a correct password, and 401 or `false` otherwise.
 	URL string `toml:"url" kinds:"ldap http nginx"`
 	// Whether connections to an `ldap://` URL are encrypted with StartTLS.
 	StartTLS bool `toml:"starttls" kinds:"ldap"`

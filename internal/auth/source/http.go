@@ -110,13 +110,13 @@ var (
 // parseSuccess returns the field "success" of a body, whatever type the service claims for it.
 func parseSuccess(body []byte) (bool, error) {
 	const byteOrderMark = "\ufeff"
-	var object map[string]any // a struct would ignore the case of the name
+	var object map[string]json.RawMessage // a struct would ignore the case of the name
 	err := json.Unmarshal(bytes.TrimPrefix(body, []byte(byteOrderMark)), &object)
-	success, isBool := object["success"].(bool)
-	if err != nil || !isBool {
+	success := string(object["success"])
+	if err != nil || success != "true" && success != "false" {
 		return false, errNoSuccess
 	}
-	return success, nil
+	return success == "true", nil
 }
 
 // ask sends a question, and returns the field "success" of the answer. If the answer has the status
@@ -143,7 +143,7 @@ func (h *HTTP) ask(ctx context.Context, address string, q question, no int, refu
 }
 
 // maxBody is the number of bytes that are read of an answer's body.
-const maxBody = 64 << 10
+const maxBody = 1 << 20
 
 // send sends a request, and returns the answer and the beginning of its body.
 func send(client *http.Client, r *http.Request) (*http.Response, []byte, error) {

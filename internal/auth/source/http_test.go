@@ -85,6 +85,7 @@ var answersWith200 = map[string][2]error{
 	`{"success": false}`:                 {ErrRefused, errLookupFailed},
 	``:                                   {errNoSuccess, errNoSuccess},
 	`<h1>Back in an hour</h1>`:           {errNoSuccess, errNoSuccess},
+	`{"success": false, "n": 1e999}`:     {ErrRefused, errLookupFailed},
 	`{"success": "true"}`:                {errNoSuccess, errNoSuccess},
 	`{"Success": true}`:                  {errNoSuccess, errNoSuccess},
 	`{"data": {"success": true}}`:        {errNoSuccess, errNoSuccess},
