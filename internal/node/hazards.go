@@ -89,7 +89,8 @@ func (n *storeStage) faultyFiles() (list []status.Hazard) {
 		switch {
 		case isUnreadable(fault):
 			hazard.Text = "The passwd-file " + path + " cannot be read."
-			hazard.Impact = "Changes of its users and passwords have no effect. After a restart, none of its users can log in."
+			hazard.Impact = "Changes of its users and passwords have no effect, and mail for unknown names is deferred. " +
+				"After a restart, none of its users can log in."
 			hazard.Remedy = "Restore the file, or let the node's user read it."
 		case errors.Is(fault, textfile.ErrTooLarge):
 			hazard.Text = "The passwd-file " + path + " exceeds a limit. Logins and mail of the users who were not read get a temporary error."

@@ -179,6 +179,9 @@ func TestNamesOfUnreadableFile(t *testing.T) {
 		if _, err := s.Recipient(t.Context(), unlisted); mailbox.KindOf(err) != mailbox.Unavailable {
 			t.Errorf("without the file: %v", err)
 		}
+		if _, err := s.Recipient(t.Context(), "alice+lists@example.org"); mailbox.KindOf(err) != mailbox.NonExistent {
+			t.Errorf("a plus address keeps the search from reaching its user: %v", err)
+		}
 		for _, user := range []string{"alice@example.org", "bob@example.org"} {
 			if _, err := s.Verify(t.Context(), netip.Addr{}, user, "secret"); err != nil {
 				t.Errorf("%s: %v", user, err)

@@ -211,9 +211,13 @@ func (s *Set) Recipient(ctx context.Context, name string) (mailbox.User, error) 
 	if has || storeErr != nil {
 		return u, cmp.Or(storeErr, err)
 	}
+	notInStore := err
 	known, _, err := s.find(ctx, Login{User: name, Delivery: true}, nil)
 	if errors.Is(err, auth.ErrDisabled) {
 		return mailbox.User{}, disabled
+	}
+	if errors.Is(err, errUnread) && s.hasDetail(name) { // the name without it decides
+		return mailbox.User{}, notInStore
 	}
 	if err != nil {
 		return mailbox.User{}, err
@@ -237,6 +241,12 @@ func (s *Set) isDisabled(ctx context.Context, name string) bool {
 		s.backoffUntil.Store(time.Now().Add(deliveryBackoff).UnixNano())
 	}
 	return errors.Is(err, auth.ErrDisabled)
+}
+
+// hasDetail reports whether name is an address such as alice+lists@example.org.
+func (s *Set) hasDetail(name string) bool {
+	interpretations, _ := s.o.Names.Recipients(name) // an invalid name has none
+	return slices.ContainsFunc(interpretations, func(r auth.Recipient) bool { return r.Detail != "" })
 }
 
 // hasWithoutDetail reports whether name is an address with a detail, such as
