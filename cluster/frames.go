@@ -14,7 +14,7 @@ import (
 // announcements, requests or replies.
 //
 // The other node sends answers of eight bytes. It answers each complete announcement with the
-// announcement's number, marked by interestAnswer. All other answers are the number of the next
+// announcement's number, marked by interest.AnswerBit. All other answers are the number of the next
 // event that the node expects. The node sends them after the hello and after each heartbeat, which
 // is a frame of events without any event. While other frames keep arriving, it sends one such
 // answer every heartbeat interval. An idle stream skips heartbeats, see pacemaker.

@@ -30,8 +30,7 @@ type Member struct {
 	Self     bool // the Member is this node
 	// StreamOnly is true if gossip has lost the node, but the stream to it works.
 	StreamOnly bool
-	// Keys that the node accepts, starting with the key in use. Nodes of old versions do not report
-	// their keys.
+	// Keys that the node accepts, starting with the key in use.
 	Keys []Fingerprint
 
 	meta meta

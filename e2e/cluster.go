@@ -31,7 +31,7 @@ func OnPostgres(t *testing.T) node.Settings {
 	}}}
 }
 
-// StartNodes is like startCluster, but with the store that settings describes.
+// StartNodes is like StartCluster, but with the store that settings describes.
 func StartNodes(t *testing.T, size int, repair string, settings node.Settings) []*node.Node {
 	t.Helper()
 	p := Plan{Repair: repair, Spots: LoopbackSpots(t, size), Settings: settings}

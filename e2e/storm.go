@@ -63,7 +63,7 @@ func NewStorm(t *testing.T, nodes []*node.Node, db *pgtest.Server, repair time.D
 	return (&Storm{Nodes: nodes, Truth: inDatabase(db), Repair: repair}).Begin(t)
 }
 
-// Begin is like newStorm for any kind of store.
+// Begin is like NewStorm for any kind of store.
 func (s *Storm) Begin(t *testing.T) *Storm {
 	t.Helper()
 	s.Ledger = newLedger()

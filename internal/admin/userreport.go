@@ -196,7 +196,7 @@ const maxRefusals = 30
 // error is of kind Cannot if no server is running.
 type ReportUser struct {
 	User  string `json:"user"`
-	Check bool   `json:"check,omitempty"` // use MailboxChecker first
+	Check bool   `json:"check,omitempty"` // call Connections.CheckMailboxes first
 }
 
 func (o ReportUser) do(ctx context.Context, s *Service) (UserReport, error) {

@@ -14,7 +14,7 @@ import (
 	"github.com/starling-mail/starling/mailbox"
 )
 
-// protocolConsole is the protocol of the listener with the web pages.
+// ProtocolConsole is the protocol of the listener with the web pages.
 const ProtocolConsole = "console"
 
 // serveConsole answers browsers until ctx ends.

@@ -102,8 +102,8 @@ func TestAnnouncements(t *testing.T) {
 	})
 }
 
-// TestBucketsAgainstMap checks that a bucketSet has the same buckets as a map after the same
-// changes. It also checks which events a bucketSet wants: a Change if it has the bucket of the
+// TestBucketsAgainstMap checks that a Set has the same buckets as a map after the same
+// changes. It also checks which events a Set wants: a Change if it has the bucket of the
 // mailbox or the account, and all other events.
 func TestBucketsAgainstMap(t *testing.T) {
 	rapid.Check(t, func(t *rapid.T) {
@@ -233,7 +233,7 @@ func TestAnnounced(t *testing.T) {
 }
 
 // FuzzAnnouncement shows promise P7 (docs/internals/architecture.md) for announcements. A valid announcement
-// keeps the limits, and is the same after encoding and parsing it again. An interestReader that has
+// keeps the limits, and is the same after encoding and parsing it again. A Reader that has
 // read the announcement has a complete interest or none.
 func FuzzAnnouncement(f *testing.F) {
 	r := rand.New(rand.NewPCG(1, 2))

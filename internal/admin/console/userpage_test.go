@@ -13,7 +13,7 @@ import (
 // eve is the user of a backend for whom clients.ReportUser has a full report.
 const eve = "eve@upstream.example"
 
-// ReportUser implements admin.UserReporter.
+// ReportUser implements admin.Connections.
 func (c *clients) ReportUser(ctx context.Context, user string, aliases []string) (r admin.UserReport, err error) {
 	r.User = user
 	r.Unanswered, err = c.Connections(ctx, admin.Selection{User: user}, func(one admin.Connection) {

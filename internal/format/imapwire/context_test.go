@@ -25,7 +25,7 @@ func TestSearchUpdate_RFC5267_5_RFC5465_8(t *testing.T) {
 	})
 }
 
-// TestSearchChanged has the examples of RFC 5267 §4.3.
+// TestSearchChanged_RFC5267_4_3 has the examples of RFC 5267 §4.3.
 func TestSearchChanged_RFC5267_4_3(t *testing.T) {
 	for want, write := range map[string]func(e *Encoder){
 		"* ESEARCH (TAG \"B01\") UID ADDTO (0 32768:32769)\r\n": func(e *Encoder) {

@@ -227,7 +227,7 @@ func maintain(t testing.TB, s *Store) {
 }
 
 // countBlobs counts the messages in the blobs of a shard. The directory also has small blobs that
-// mark it (see shareBlobs and ownsBlobs in package postgres).
+// mark it (see shareBlobs and ownerBlob in package postgres).
 func countBlobs(t testing.TB, sh Shard) (n int) {
 	t.Helper()
 	for info, err := range sh.Postgres.Blobs.List(t.Context()) {

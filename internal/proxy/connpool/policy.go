@@ -111,8 +111,7 @@ func (s *Server) awaitVerdict(ctx context.Context, at *attempt, l *scheduler.Log
 	return context.Cause(ctx)
 }
 
-// RateLimited returns the number of logins that wait because of Options.LoginInterval. It is no method,
-// because those of Server are public through package pool.
+// RateLimited returns the number of logins that wait because of Options.LoginInterval.
 func (s *Server) RateLimited() int { return consult(s, (*scheduler.Backend).RateLimited) }
 
 // enqueue queues l with this priority, unless it has its verdict. decided is closed when it gets one.

@@ -19,7 +19,7 @@ import (
 // progress, and no account of the pool that is held or has a connection.
 type affinity struct {
 	of      *placedServers
-	user    string // Question.User
+	user    string // RoutedLogin.User
 	place   Place
 	server  *placed
 	ownPlan atomic.Pointer[ending.Plan] // set when the clients must leave; that of Place.Notice comes first

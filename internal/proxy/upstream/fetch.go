@@ -71,7 +71,7 @@ type fetchAnswer struct {
 	asksFlags bool        // see AskFlags
 	usesCache bool        // it has had all messages so far
 	missing   imap.UIDSet // not found in the cache, and not requested from the server yet
-	gaps      imap.UIDSet // see FetchAcross
+	gaps      imap.UIDSet // see mailstore.Backend.Fetch
 
 	batch   *fetchBatch        // that has asked for the messages; nil once the answer has all of its responses
 	command imapclient.Command // in the batch
@@ -92,7 +92,7 @@ type fetchAnswer struct {
 	incomplete incomplete
 }
 
-// AskFlags implements mailstore.Backend.
+// AskFlags implements mailstore.Relayed.
 func (a *fetchAnswer) AskFlags() {
 	a.asksFlags = true
 	items := "UID FLAGS"
@@ -102,7 +102,7 @@ func (a *fetchAnswer) AskFlags() {
 	a.request.text = items + strings.TrimPrefix(a.request.text, "UID")
 }
 
-// Flags implements mailstore.Backend.
+// Flags implements mailstore.Relayed.
 func (a *fetchAnswer) Flags() (flags mailbox.Flags, ok bool) {
 	return a.current.flags, a.current.hasFlags
 }

@@ -46,7 +46,7 @@ func (s *Store) List(ctx context.Context, account mailbox.AccountID) ([]mailstor
 	return s.list(ctx, account, listOptions{counts: true})
 }
 
-// Names implements mailstore.Lister. It sends only LIST and LSUB, because some providers throttle
+// Names is List without counts. It sends only LIST and LSUB, because some providers throttle
 // users who ask for the STATUS of each mailbox.
 func (s *Store) Names(ctx context.Context, account mailbox.AccountID) ([]mailstore.Info, error) {
 	return s.list(ctx, account, listOptions{})
