@@ -109,10 +109,12 @@ func (p Problem) hasSameClient(other Problem) bool {
 	return p.namesClient() && p.Kind == other.Kind && p.Subject == other.Subject
 }
 
-// addCount adds further faults of the client to a note.
+// addCount adds further faults of the client to a note. Other problems have no count, and keep their text.
 func (p *Problem) addCount(n int) {
-	p.Count += n
-	p.Text = clientText(p.Kind, p.Subject, p.Count)
+	if n > 0 {
+		p.Count += n
+		p.Text = clientText(p.Kind, p.Subject, p.Count)
+	}
 }
 
 func clientNote(f ClientFault) Problem {

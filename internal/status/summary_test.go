@@ -45,6 +45,9 @@ func TestSummaryJoinsNodes(t *testing.T) {
 		t.Fatalf("%+v", s)
 	}
 	p := s.Problems[0]
+	if !strings.Contains(p.Text, "is unreachable") {
+		t.Errorf("the joined problem has the text %q", p.Text)
+	}
 	if p.UserCount != 32 || len(p.Users) != maxUsers || !slices.Equal(p.Nodes, []string{"n1", "n2"}) || !p.Since.Equal(noon) {
 		t.Errorf("%+v", p)
 	}

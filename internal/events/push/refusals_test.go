@@ -130,7 +130,7 @@ func TestNoWriteWithoutChange(t *testing.T) {
 }
 
 // failingUsers is a store that cannot find its users.
-type failingUsers struct{ mailstore.Store }
+type failingUsers struct{ Store }
 
 func (failingUsers) User(context.Context, string) (mailbox.User, error) {
 	return mailbox.User{}, errAsked

@@ -33,6 +33,12 @@ import (
 	"github.com/starling-mail/starling/mailbox"
 )
 
+// A Store has the local users and their mailboxes.
+type Store interface {
+	mailstore.Users
+	mailstore.Mailboxes
+}
+
 // Options of a Service.
 type Options struct {
 	Servers          []Server
@@ -40,7 +46,7 @@ type Options struct {
 	AppleURL         string
 	CAFile           string // for all servers; empty: the system's authorities
 
-	Store   mailstore.Store // of the local users
+	Store   Store
 	Entries mailstore.Entries
 	// User finds a user by any name. Users of backends have only Name and Account.
 	User func(ctx context.Context, name string) (mailbox.User, error)
