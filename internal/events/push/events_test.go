@@ -16,7 +16,7 @@ func TestDevicesFollowTheirUser(t *testing.T) {
 		w.register(deviceToken)
 		w.ntfy("t", "") // by an administrator
 		w.must(w.RenewPassword(w.Context(), "ada", "hash", "dearer"))
-		w.must(w.o.Store.RenewPassword(w.Context(), "ada", "hash", "dearer"))
+		w.must(w.store.RenewPassword(w.Context(), "ada", "hash", "dearer"))
 		w.user.Password = "dearer"
 		w.change(mailbox.UserChange{Name: new("lovelace")})
 		for _, c := range []struct{ off, on mailbox.UserChange }{
@@ -32,17 +32,17 @@ func TestDevicesFollowTheirUser(t *testing.T) {
 		w.after(time.Second, deviceToken, "1")
 
 		w.arrive("two") // the password changes while the notice waits, and the event is late
-		w.must(w.o.Store.UpdateUser(w.Context(), "lovelace", mailbox.UserChange{Password: new("new")}))
+		w.must(w.store.UpdateUser(w.Context(), "lovelace", mailbox.UserChange{Password: new("new")}))
 		w.after(time.Second, deviceToken, "1")
 		w.change(mailbox.UserChange{Password: new("new")})
 		w.change(mailbox.UserChange{Password: new("dearer")})
 		w.hasDevices(1)
 
 		late := []mailbox.Event{mailbox.UserChanged(&w.user, true)}
-		w.must(w.o.Store.UpdateUser(w.Context(), "lovelace", mailbox.UserChange{Name: new("king")}))
+		w.must(w.store.UpdateUser(w.Context(), "lovelace", mailbox.UserChange{Name: new("king")}))
 		w.must(w.Handle(w.Context(), w.reader(), w.user.Account, late))
 		w.hasDevices(1)
-		w.must(w.o.Store.RemoveUser(w.Context(), "king"))
+		w.must(w.store.RemoveUser(w.Context(), "king"))
 		w.must(w.Handle(w.Context(), w.reader(), w.user.Account, late))
 		w.hasDevices(0)
 	})
@@ -54,7 +54,7 @@ func TestJunkAndOtherChanges(t *testing.T) {
 	inWorld(t, func(w *world) {
 		w.ntfy("t", "")
 		w.register(deviceToken)
-		inbox, err := w.o.Store.Lookup(w.Context(), w.user.Account, "INBOX")
+		inbox, err := w.store.Lookup(w.Context(), w.user.Account, "INBOX")
 		w.must(err)
 		handle := func(e mailbox.Event) {
 			w.must(w.Handle(w.Context(), w.reader(), w.user.Account, []mailbox.Event{e}))
@@ -79,7 +79,7 @@ func TestJunkAndOtherChanges(t *testing.T) {
 // TestDevicesFollowFolders: a device follows a renamed folder, but stays with INBOX.
 func TestDevicesFollowFolders(t *testing.T) {
 	inWorld(t, func(w *world) {
-		_, err := w.o.Store.Create(w.Context(), w.user.Account, "Work", nil)
+		_, err := w.store.Create(w.Context(), w.user.Account, "Work", nil)
 		w.must(err)
 		_, err = w.Add(w.Context(), w.user, Device{Kind: Ntfy, Topic: "t", Folders: []string{"INBOX", "Work"}})
 		w.must(err)

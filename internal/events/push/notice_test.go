@@ -119,8 +119,8 @@ func TestNameOfAnotherUser(t *testing.T) {
 	inWorld(t, func(w *world) {
 		w.ntfy("t", "")
 		c := mailbox.UserChange{Name: new("lovelace")}
-		w.must(w.o.Store.UpdateUser(w.Context(), "ada", c))
-		_, err := w.o.Store.AddUser(w.Context(), mailbox.User{Name: "ada"}, nil)
+		w.must(w.store.UpdateUser(w.Context(), "ada", c))
+		_, err := w.store.AddUser(w.Context(), mailbox.User{Name: "ada"}, nil)
 		w.must(err)
 		w.arrive("one")
 		w.after(time.Minute, "t")

@@ -173,7 +173,7 @@ func (unreadableMail) Page(context.Context, mailbox.ID, imap.UIDSet, mailstore.F
 func TestMailOfOtherMailboxIsNotRead(t *testing.T) {
 	inWorld(t, func(w *world) {
 		w.follow("t", "Work")
-		inbox, err := w.o.Store.Lookup(w.Context(), w.user.Account, "INBOX")
+		inbox, err := w.store.Lookup(w.Context(), w.user.Account, "INBOX")
 		w.must(err)
 		reader := w.reader()
 		reader.Store = unreadableMail{reader.Store}

@@ -94,6 +94,7 @@ var deviceToken = strings.Repeat("a", 64)
 type world struct {
 	*testing.T
 	*Service
+	store   mailstore.Store
 	phones  *phone.Server
 	entries *entries
 	user    mailbox.User
@@ -105,6 +106,7 @@ func inWorld(t *testing.T, test func(w *world)) {
 		w := &world{T: t, phones: phone.New(), entries: &entries{all: make(map[string]mailstore.Entry)}}
 		store := memory.New(memory.Options{}).Open(memory.Node{})
 		defer store.Close()
+		w.store = store
 		var err error
 		w.user, err = store.AddUser(t.Context(), mailbox.User{Name: "ada", Password: "hash"}, []mailstore.NewMailbox{{Name: "Junk", SpecialUse: []imap.MailboxAttr{imap.MailboxAttrJunk}}})
 		w.must(err)
@@ -175,13 +177,13 @@ func (w *world) report(m newmail.Mail) {
 	w.must(w.Handle(w.Context(), w.reader(), w.user.Account, []mailbox.Event{newmail.Report{Mail: &m}.Encode()}))
 }
 
-func (w *world) reader() *newmail.Reader { return webhook.NewNames(w.o.Store).Reader() }
+func (w *world) reader() *newmail.Reader { return webhook.NewNames(w.store).Reader() }
 
 // follow adds a device for some folders.
 func (w *world) follow(topic string, folders ...string) Device {
 	w.Helper()
 	for _, name := range folders {
-		_, _ = w.o.Store.Create(w.Context(), w.user.Account, name, nil) // it may exist
+		_, _ = w.store.Create(w.Context(), w.user.Account, name, nil) // it may exist
 	}
 	d, err := w.Add(w.Context(), w.user, Device{Kind: Ntfy, Topic: topic, Folders: folders})
 	w.must(err)
@@ -214,7 +216,7 @@ func (w *world) hasDevices(count int) {
 func (w *world) change(c mailbox.UserChange) {
 	w.Helper()
 	was := w.user.Name
-	w.must(w.o.Store.UpdateUser(w.Context(), was, c))
+	w.must(w.store.UpdateUser(w.Context(), was, c))
 	c.Apply(&w.user)
 	w.must(w.Handle(w.Context(), w.reader(), w.user.Account, c.Events(was, &w.user)))
 }
