@@ -50,9 +50,9 @@ type Store interface {
 	// Open opens a blob. The blob stays readable until Close, even if it is deleted meanwhile.
 	Open(ctx context.Context, id ID) (Blob, error)
 
-	// ReadStart reads the beginning of a blob into p, which is not empty, and returns the number of
+	// ReadRange reads a blob from an offset into p, which is not empty, and returns the number of
 	// bytes. They are fewer only if the blob is shorter. Unlike Open, it never reads ahead.
-	ReadStart(ctx context.Context, id ID, p []byte) (int, error)
+	ReadRange(ctx context.Context, id ID, p []byte, offset int64) (int, error)
 
 	// Delete deletes a blob. A missing blob is no error.
 	Delete(ctx context.Context, id ID) error
@@ -78,14 +78,14 @@ type Prober interface {
 	Probe(ctx context.Context, id ID) error
 }
 
-// OpenAndRead is ReadStart for a Store whose Open reads nothing.
-func OpenAndRead(ctx context.Context, s Store, id ID, p []byte) (int, error) {
+// OpenAndRead is ReadRange for a Store whose Open reads nothing.
+func OpenAndRead(ctx context.Context, s Store, id ID, p []byte, offset int64) (int, error) {
 	b, err := s.Open(ctx, id)
 	if err != nil {
 		return 0, err
 	}
 	defer b.Close()
-	n, err := b.ReadAt(p, 0)
+	n, err := b.ReadAt(p, offset)
 	if err == io.EOF {
 		return n, nil
 	}

@@ -58,9 +58,9 @@ func (m *Meter) Open(ctx context.Context, id ID) (Blob, error) {
 	return &meteredBlob{b, m}, nil
 }
 
-// ReadStart implements Store. It counts as an Open and a read.
-func (m *Meter) ReadStart(ctx context.Context, id ID, p []byte) (int, error) {
-	n, err := m.Store.ReadStart(ctx, id, p)
+// ReadRange implements Store. It counts as an Open and a read.
+func (m *Meter) ReadRange(ctx context.Context, id ID, p []byte, offset int64) (int, error) {
+	n, err := m.Store.ReadRange(ctx, id, p, offset)
 	m.count(&m.opens, err)
 	m.read.Add(uint64(n))
 	return n, err

@@ -34,12 +34,14 @@ const (
 
 // headerEnd returns the size of the header at the beginning of text, or 0 if it does not end in time.
 func headerEnd(text []byte) int {
-	const end = "\n\r\n"
-	at := bytes.Index(text[:min(len(text), maxHeader)], []byte(end))
-	if at < 0 {
-		return 0
+	end := 0
+	for line := range bytes.Lines(text[:min(len(text), maxHeader)]) {
+		end += len(line)
+		if string(line) == "\r\n" || string(line) == "\n" {
+			return end
+		}
 	}
-	return at + len(end)
+	return 0
 }
 
 func packS2(body []byte) []byte {
@@ -112,11 +114,12 @@ type HeaderReader struct {
 
 // A blobHeader is a header that has yet to be read from a blob.
 type blobHeader struct {
-	row    int
-	size   int
-	blob   blob.ID
-	framed bool
-	own    []byte // see Frames
+	row      int
+	size     int
+	blob     blob.ID
+	framed   bool
+	blobSize int64  // only with frames
+	own      []byte // see Frames
 }
 
 // NewHeaderReader returns a HeaderReader for one page with these fields, or nil if it has no headers.
@@ -143,7 +146,7 @@ func (h *HeaderReader) Add(p *mailstore.Page, b *Stored, size int64) int {
 		h.inBlob = append(h.inBlob, blobHeader{row: row, size: n, blob: b.Blob})
 	case b.Encoding == Frames && len(b.Data) >= sizeField:
 		own := bytes.Clone(b.Data[sizeField:])
-		h.inBlob = append(h.inBlob, blobHeader{row: row, size: n, blob: b.Blob, framed: true, own: own})
+		h.inBlob = append(h.inBlob, blobHeader{row: row, size: n, blob: b.Blob, framed: true, blobSize: b.BlobSize(size), own: own})
 	}
 	return n
 }
@@ -190,10 +193,10 @@ func (h *HeaderReader) Finish(ctx context.Context, blobs blob.Store, p *mailstor
 	_ = reads.Wait() // see HeaderReader
 }
 
-// blobHeader returns nil if the header has no frame of its own.
+// blobHeader returns nil if the blob is too short.
 func (c *Codec) blobHeader(ctx context.Context, blobs blob.Store, b blobHeader) ([]byte, error) {
 	start := make([]byte, max(b.size-len(b.own), 0)+frameOverhead)
-	n, err := blobs.ReadStart(ctx, b.blob, start)
+	n, err := blobs.ReadRange(ctx, b.blob, start, 0)
 	if err != nil {
 		return nil, err
 	}
@@ -201,8 +204,29 @@ func (c *Codec) blobHeader(ctx context.Context, blobs blob.Store, b blobHeader) 
 	if b.framed {
 		start = append(b.own, c.firstFrame(start, true)...)
 	}
-	if len(start) < b.size {
-		return nil, nil
+	switch {
+	case len(start) >= b.size:
+		return start[:b.size], nil
+	case b.framed:
+		return c.headerWithTable(ctx, blobs, b)
 	}
-	return start[:b.size], nil
+	return nil, nil
+}
+
+// headerWithTable reads a header that shares its frame with the body. The checksum of such a frame is
+// only in the table at the end of the blob.
+func (c *Codec) headerWithTable(ctx context.Context, blobs blob.Store, b blobHeader) ([]byte, error) {
+	stored, err := openRanges(ctx, blobs, b.blob, b.blobSize)
+	if err != nil {
+		return nil, err
+	}
+	body, err := c.OpenFrames(b.own, stored)
+	if err != nil {
+		return nil, err
+	}
+	header := make([]byte, b.size)
+	if _, err := body.ReadAt(header, 0); err != nil {
+		return nil, err
+	}
+	return header, nil
 }

@@ -1,7 +1,10 @@
 package incoming
 
 import (
+	"bytes"
 	"context"
+	"encoding/binary"
+	"io"
 	"strings"
 	"testing"
 
@@ -51,6 +54,7 @@ func TestHeaders(t *testing.T) {
 			for _, c := range []struct{ header, body string }{
 				{"\r\n", body},
 				{"Subject: LF\n\n", body},
+				{"\n", body},
 				{"Subject: LF\n\n", "text\r\n\r\n" + body},
 				{"Subject: no body\r\n", ""},
 				{strings.Repeat("X: long\r\n", maxHeader/9+1) + "\r\n", body},
@@ -62,18 +66,20 @@ func TestHeaders(t *testing.T) {
 				}
 			}
 
-			d := mustCopy(t, rc, own, ordinary+body, nil)
-			wantText(t, d, own+ordinary+body)
-			b := stored(d)
-			if b.Blob.IsZero() {
-				b.Data = b.Data[:len(b.Data)-10] // so the body cannot be unpacked
-			}
-			before := meter.Stats().ReadBytes
-			if got := headerOf(t.Context(), rc, b, d.Bytes); got != own+ordinary {
-				t.Errorf("got the header %.80q", got)
-			}
-			if read := meter.Stats().ReadBytes - before; read > uint64(len(ordinary))+100 {
-				t.Errorf("%d bytes were read for a header of %d", read, len(ordinary))
+			for _, header := range []string{ordinary, strings.ReplaceAll(ordinary, "\r", "")} {
+				d := mustCopy(t, rc, own, header+body, nil)
+				wantText(t, d, own+header+body)
+				b := stored(d)
+				if b.Blob.IsZero() {
+					b.Data = b.Data[:len(b.Data)-10] // so the body cannot be unpacked
+				}
+				before := meter.Stats().ReadBytes
+				if got := headerOf(t.Context(), rc, b, d.Bytes); got != own+header {
+					t.Errorf("got the header %.80q", got)
+				}
+				if read := meter.Stats().ReadBytes - before; read > uint64(len(header))+100 {
+					t.Errorf("%d bytes were read for a header of %d", read, len(header))
+				}
 			}
 		})
 	}
@@ -93,16 +99,65 @@ func TestHeaderPackedWithBody(t *testing.T) {
 	}
 }
 
-// changedStart is a blob store that changes one byte, or fails.
-type changedStart struct {
+// TestHeaderInFrameWithBody has a blob whose frames are all of one size, as in older stores.
+func TestHeaderInFrameWithBody(t *testing.T) {
+	rc, meter := framing(t)
+	text := attachment(10 * frameSize)
+	d := mustCopy(t, rc, "", text, nil)
+	frames, err := newFramer(strings.NewReader(text), rc.codec)
+	if err != nil {
+		t.Fatal(err)
+	}
+	frames.started = true
+	packed, err := io.ReadAll(frames)
+	if err != nil {
+		t.Fatal(err)
+	}
+	// read returns the header of a blob with this content, for which the database has this size.
+	read := func(content []byte, size int) string {
+		ref, err := rc.put(t.Context(), bytes.NewReader(content))
+		if err != nil {
+			t.Fatal(err)
+		}
+		data := binary.BigEndian.AppendUint64(nil, uint64(size))
+		return headerOf(t.Context(), rc, &Stored{Structure: d.Structure, Encoding: Frames, Blob: ref.id, Data: data}, d.Bytes)
+	}
+
+	before := meter.Stats()
+	if got := read(packed, len(packed)); got+"text\r\n" != mail {
+		t.Errorf("got %q", got)
+	}
+	after := meter.Stats()
+	if n, size := after.Opens-before.Opens, after.ReadBytes-before.ReadBytes; n > 3 || size > frameSize+tableSize {
+		t.Errorf("%d requests have read %d bytes", n, size)
+	}
+
+	for _, at := range []int{0, 20, 500, frameSize / 2, len(packed) - 1} {
+		damaged := bytes.Clone(packed)
+		damaged[at] ^= 1
+		if got := read(damaged, len(packed)); got != "" {
+			t.Errorf("with damage at byte %d: %q", at, got)
+		}
+	}
+	for _, size := range []int{-1, 0, 1, len(packed) - 1, len(packed) + 1, 2 * len(packed)} {
+		if got := read(packed, size); got != "" {
+			t.Errorf("with %d for a size of %d: %q", size, len(packed), got)
+		}
+	}
+}
+
+// changedByte is a blob store that changes one byte, or fails.
+type changedByte struct {
 	blob.Store
 	at  int
 	err error
 }
 
-func (s changedStart) ReadStart(ctx context.Context, id blob.ID, p []byte) (int, error) {
-	n, _ := s.Store.ReadStart(ctx, id, p)
-	p[s.at] ^= 1
+func (s changedByte) ReadRange(ctx context.Context, id blob.ID, p []byte, offset int64) (int, error) {
+	n, _ := s.Store.ReadRange(ctx, id, p, offset)
+	if at := s.at - int(offset); 0 <= at && at < n {
+		p[at] ^= 1
+	}
 	return n, s.err
 }
 
@@ -112,12 +167,12 @@ func TestDamagedHeaderFrame(t *testing.T) {
 	d := mustCopy(t, rc, "", attachment(1000), nil)
 	want := strings.TrimSuffix(mail, "text\r\n")
 	for at := range len(want) + frameOverhead {
-		rc.blobs = changedStart{Store: meter, at: at}
+		rc.blobs = changedByte{Store: meter, at: at}
 		if got := headerOf(t.Context(), rc, stored(d), d.Bytes); got != "" && got != want {
 			t.Errorf("with damage at byte %d: %q", at, got)
 		}
 	}
-	rc.blobs = changedStart{Store: meter, at: len(want) + frameOverhead - 1, err: &mailbox.Error{Kind: mailbox.Unavailable}}
+	rc.blobs = changedByte{Store: meter, at: len(want) + frameOverhead - 1, err: &mailbox.Error{Kind: mailbox.Unavailable}}
 	if got := headerOf(t.Context(), rc, stored(d), d.Bytes); got != "" {
 		t.Errorf("during an outage: %q", got)
 	}

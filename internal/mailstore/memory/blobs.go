@@ -54,9 +54,9 @@ func (b *blobs) Open(_ context.Context, id blob.ID) (blob.Blob, error) {
 	return body{bytes.NewReader(k.data)}, nil
 }
 
-// ReadStart implements blob.Store.
-func (b *blobs) ReadStart(ctx context.Context, id blob.ID, p []byte) (int, error) {
-	return blob.OpenAndRead(ctx, b, id, p)
+// ReadRange implements blob.Store.
+func (b *blobs) ReadRange(ctx context.Context, id blob.ID, p []byte, offset int64) (int, error) {
+	return blob.OpenAndRead(ctx, b, id, p, offset)
 }
 
 // Delete implements blob.Store.

@@ -51,9 +51,9 @@ func (s *drafts) Open(_ context.Context, id blob.ID) (blob.Blob, error) {
 	return opened{f}, nil
 }
 
-// ReadStart implements blob.Store.
-func (s *drafts) ReadStart(ctx context.Context, id blob.ID, p []byte) (int, error) {
-	return blob.OpenAndRead(ctx, s, id, p)
+// ReadRange implements blob.Store.
+func (s *drafts) ReadRange(ctx context.Context, id blob.ID, p []byte, offset int64) (int, error) {
+	return blob.OpenAndRead(ctx, s, id, p, offset)
 }
 
 // Delete implements blob.Store.

@@ -195,9 +195,9 @@ func disconnected(err error) bool {
 	return false
 }
 
-// ReadStart implements blob.Store.
-func (s *Store) ReadStart(ctx context.Context, id blob.ID, p []byte) (int, error) {
-	return blob.OpenAndRead(ctx, s, id, p)
+// ReadRange implements blob.Store.
+func (s *Store) ReadRange(ctx context.Context, id blob.ID, p []byte, offset int64) (int, error) {
+	return blob.OpenAndRead(ctx, s, id, p, offset)
 }
 
 // Delete implements blob.Store. It does not sync the directory, so after a power loss the blob may

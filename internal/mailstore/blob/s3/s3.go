@@ -144,11 +144,14 @@ func (s *Store) Open(ctx context.Context, id blob.ID) (blob.Blob, error) {
 	return o, nil
 }
 
-// ReadStart implements blob.Store.
-func (s *Store) ReadStart(ctx context.Context, id blob.ID, p []byte) (int, error) {
-	n, _, err := s.get(ctx, id, p, 0)
-	if response(err).StatusCode == http.StatusRequestedRangeNotSatisfiable { // the blob is empty
+// ReadRange implements blob.Store.
+func (s *Store) ReadRange(ctx context.Context, id blob.ID, p []byte, offset int64) (int, error) {
+	n, header, err := s.get(ctx, id, p, offset)
+	if response(err).StatusCode == http.StatusRequestedRangeNotSatisfiable { // the blob is shorter
 		return 0, nil
+	}
+	if err == nil && offset > 0 && header.Get("Content-Range") == "" {
+		err = errors.New("the server ignores ranges")
 	}
 	return n, readFailure("read blob", err)
 }
@@ -157,7 +160,7 @@ var _ blob.Prober = (*Store)(nil)
 
 // Probe implements blob.Prober. It reads one byte, because HEAD succeeds for an archived object.
 func (s *Store) Probe(ctx context.Context, id blob.ID) error {
-	_, err := s.ReadStart(ctx, id, make([]byte, 1))
+	_, err := s.ReadRange(ctx, id, make([]byte, 1), 0)
 	return err
 }
 

@@ -202,6 +202,19 @@ func TestReadAt(t *testing.T) {
 	}
 }
 
+func TestReadRange(t *testing.T) {
+	s := open(t, options(t))
+	want := noise(1000)
+	id := put(t, s, want)
+	for _, offset := range []int{0, 1, 900, 999, 1000, 2000} {
+		p := make([]byte, 100)
+		n, err := s.ReadRange(t.Context(), id, p, int64(offset))
+		if rest := want[min(offset, len(want)):]; err != nil || !bytes.Equal(p[:n], rest[:min(len(p), len(rest))]) {
+			t.Errorf("at offset %d: %d bytes, %v", offset, n, err)
+		}
+	}
+}
+
 // TestPutFails: if the reader fails or the context ends, nothing is stored, and an error of the
 // reader is returned unchanged.
 func TestPutFails(t *testing.T) {
