@@ -300,9 +300,9 @@ type mailOutput struct {
 	folder  string   // empty: standard output
 }
 
-// folderOf returns the directory for the file of a message.
-func (o mailOutput) folderOf(x foundMail) string {
-	return filepath.Join(o.folder, fileName(x.user), fileName(x.mailbox))
+// pathOf returns the name of the file of a message.
+func (o mailOutput) pathOf(x foundMail) string {
+	return filepath.Join(o.folder, fileName(x.user), fileName(x.mailbox), fmt.Sprintf("%d.eml", x.uid))
 }
 
 func (a *app) mailFetch() *cobra.Command {
@@ -344,13 +344,13 @@ func (a *app) fetchMail(w *admin.MailWork, o mailOutput) error {
 		return fmt.Errorf("%d messages match: use --output to write them into a directory, or more KEYS to select one", len(list))
 	}
 	written := 0
-	folders := map[string]bool{} // with written files
+	var files []string
 	for _, x := range list {
 		err := a.writeMail(x, o)
 		if err == nil {
 			written++
 			if o.folder != "" {
-				folders[o.folderOf(x)] = true
+				files = append(files, o.pathOf(x))
 			}
 			continue
 		}
@@ -361,10 +361,8 @@ func (a *app) fetchMail(w *admin.MailWork, o mailOutput) error {
 		fmt.Fprintln(a.stderr, display.Printable(err.Error()))
 		t.failures++
 	}
-	for folder := range folders {
-		if err := atomicfile.SyncTree(folder); err != nil {
-			return err
-		}
+	if err := atomicfile.SyncFiles(files); err != nil {
+		return err
 	}
 	if o.folder != "" || len(list) == 0 {
 		fmt.Fprintf(a.stderr, "%s written\n", display.Count(written, "message"))
@@ -402,7 +400,7 @@ func (a *app) writeMail(x foundMail, o mailOutput) (err error) {
 		_, err = io.Copy(a.stdout, from)
 		return err
 	}
-	path := filepath.Join(o.folderOf(x), fmt.Sprintf("%d.eml", x.uid))
+	path := o.pathOf(x)
 	if err := os.MkdirAll(filepath.Dir(path), 0o700); err != nil {
 		return err
 	}

@@ -10,7 +10,7 @@ import (
 	"golang.org/x/sync/errgroup"
 )
 
-// syncsAtOnce is the number of files that SyncTree syncs together. They share the flushes of the disk.
+// syncsAtOnce is the number of files that are synced together. They share the flushes of the disk.
 const syncsAtOnce = 32
 
 // SyncTree makes a file, or a directory with all that it contains, survive a loss of power. That
@@ -30,6 +30,21 @@ func SyncTree(root string) error {
 		return err
 	})
 	return errors.Join(err, syncs.Wait(), SyncParents(root))
+}
+
+// SyncFiles is SyncTree for some files of directories that may also have those of other users.
+func SyncFiles(paths []string) error {
+	var syncs errgroup.Group
+	syncs.SetLimit(syncsAtOnce)
+	directories := map[string]bool{}
+	for _, path := range paths {
+		syncs.Go(func() error { return sync(path, false) })
+		if directory := filepath.Dir(path); !directories[directory] {
+			directories[directory] = true
+			syncs.Go(func() error { return SyncParents(path) })
+		}
+	}
+	return syncs.Wait()
 }
 
 // SyncParents makes the name of a file or directory survive a loss of power, and those that lead to it.

@@ -32,3 +32,17 @@ func TestSyncTree(t *testing.T) {
 		t.Errorf("a missing tree: %v", err)
 	}
 }
+
+func TestSyncFiles(t *testing.T) {
+	dir := t.TempDir()
+	mail := filepath.Join(dir, "mail")
+	if err := os.WriteFile(mail, []byte("mail"), 0o400); err != nil {
+		t.Fatal(err)
+	}
+	if err := SyncFiles([]string{mail}); err != nil {
+		t.Error(err)
+	}
+	if err := SyncFiles([]string{mail, filepath.Join(dir, "missing")}); !errors.Is(err, fs.ErrNotExist) {
+		t.Errorf("with a missing file: %v", err)
+	}
+}
