@@ -4,6 +4,7 @@ import (
 	"fmt"
 	"os"
 	"os/exec"
+	"os/signal"
 	"path/filepath"
 	"regexp"
 	"strings"
@@ -18,6 +19,11 @@ func TestUnitSignalsEachReload(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
+	// Under nohup, a child would inherit that the signal is ignored.
+	hangups := make(chan os.Signal, 1)
+	signal.Notify(hangups, syscall.SIGHUP)
+	defer signal.Stop(hangups)
+
 	for _, exitCode := range []int{0, 1} {
 		dir := t.TempDir()
 		program := map[int]string{0: "/bin/true", 1: "/bin/false"}[exitCode]
@@ -44,9 +50,9 @@ func TestUnitSignalsEachReload(t *testing.T) {
 		}
 		input.Close()
 		_ = server.Wait() // the state has the signal
-		signal := server.ProcessState.Sys().(syscall.WaitStatus).Signal()
-		if signal != syscall.SIGHUP || (failure != nil) != (exitCode != 0) {
-			t.Errorf("copy-certificates exits with %d: the server got %v, and the reload's error is %v", exitCode, signal, failure)
+		got := server.ProcessState.Sys().(syscall.WaitStatus).Signal()
+		if got != syscall.SIGHUP || (failure != nil) != (exitCode != 0) {
+			t.Errorf("copy-certificates exits with %d: the server got %v, and the reload's error is %v", exitCode, got, failure)
 		}
 	}
 }

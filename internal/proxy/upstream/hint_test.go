@@ -23,8 +23,3 @@ func TestPersonalNames(t *testing.T) {
 		same(t, c.name, c.session.isPersonal(c.name), c.personal)
 	}
 }
-
-// appendText appends a user's name to a request.
-func appendText(request []byte, name string) []byte {
-	return append(append(request, byte(len(name))), name...)
-}
