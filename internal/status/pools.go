@@ -18,6 +18,7 @@ type PoolServer struct {
 	HangsFor          time.Duration
 	HasUnanswered     bool
 	UsersWaitFor      time.Duration
+	AwaitedFor        time.Duration
 	Works, TakesUsers bool
 }
 
@@ -46,7 +47,7 @@ func (c *checker) withPoolEffects(b *BackendFacts, problems []Problem) []Problem
 		switch {
 		case p.Kind != BackendUnreachable && p.Kind != BackendFailing:
 		case b.UsersWaitFor > 0:
-			p.Impact = waitImpact(b)
+			p.Impact = waitImpact(b.UsersWaitFor)
 			p.Remedy += " " + waitRemedy(b)
 		case b.HasUnanswered:
 			p.Impact += " Users whose commands or mail it has not answered stay there."
@@ -57,6 +58,8 @@ func (c *checker) withPoolEffects(b *BackendFacts, problems []Problem) []Problem
 	}
 	if b.UsersWaitFor > 0 {
 		problems = append(problems, waitProblem(b))
+	} else if b.AwaitedFor > 0 {
+		problems = append(problems, removalProblem(b))
 	}
 	return problems
 }
@@ -80,13 +83,20 @@ func hangProblem(b *BackendFacts, hasTarget bool) Problem {
 
 func waitProblem(b *BackendFacts) Problem {
 	p := newProblem(ReturnDelayed, b.name(), "Users for whom the backend %s does not work cannot return to their earlier backend yet.", b.name())
-	p.Impact = waitImpact(b)
+	p.Impact = waitImpact(b.UsersWaitFor)
 	p.Remedy = "Wait. " + waitRemedy(b)
 	return p
 }
 
-func waitImpact(b *BackendFacts) string {
-	seconds := display.Count(int64(b.UsersWaitFor/time.Second)+1, "second")
+func removalProblem(b *BackendFacts) Problem {
+	p := newProblem(ReturnDelayed, b.name(), "Users of a backend that was removed from the pool cannot return to %s yet.", b.name())
+	p.Impact = waitImpact(b.AwaitedFor)
+	p.Remedy = "Wait, or put the removed backend back into the pool."
+	return p
+}
+
+func waitImpact(wait time.Duration) string {
+	seconds := display.Count(int64(wait/time.Second)+1, "second")
 	return "Users who have just come from another backend wait for up to " + seconds + ": their logins and their mail are deferred."
 }
 

@@ -44,6 +44,10 @@ func TestPoolProblems(t *testing.T) {
 			[]BackendFacts{server("a:143", PoolServer{UsersWaitFor: 80500 * time.Millisecond}, dead), healthy},
 			[]string{"return_delayed", "81 seconds", "upstream down mail/a:143"}, "fail over",
 		},
+		"users of a removed server wait": {
+			[]BackendFacts{server("a:143", PoolServer{AwaitedFor: 80500 * time.Millisecond, Works: true, TakesUsers: true})},
+			[]string{"return_delayed", "81 seconds", "removed"}, "upstream down",
+		},
 		"a failover": {[]BackendFacts{server("a:143", PoolServer{}, dead), healthy}, []string{"fail over"}, "weight"},
 		"only weight 0 works": {
 			[]BackendFacts{server("a:143", PoolServer{TakesUsers: true}, dead), reserved},

@@ -311,6 +311,29 @@ func TestNoEarlyReturn(t *testing.T) {
 	})
 }
 
+// TestWaitAfterRemoval: the substitute has left the pool, so operators see the wait at the first server.
+func TestWaitAfterRemoval(t *testing.T) {
+	afterFailover(t, func(t *testing.T, s *expirySite, left time.Time) {
+		setServers := func(servers ...string) {
+			for _, d := range s.nodes {
+				s.configure(d.self, func(settings *Settings) { settings.Pools[0].Servers = servers })
+			}
+		}
+		setServers("a")
+		s.expectWait(0)
+		shown := s.nodes[0].Health().Servers["pool/a"].AwaitedFor
+		remaining := time.Until(left.Add(UserExpiry))
+		if (shown - remaining).Abs() > time.Second {
+			t.Errorf("operators see a wait of %v, want %v", shown, remaining)
+		}
+		setServers("a", "b")
+		if shown := s.nodes[0].Health().Servers["pool/a"].AwaitedFor; shown != 0 {
+			t.Errorf("operators see a wait of %v, although the substitute is back", shown)
+		}
+		s.visit(0, "b")
+	})
+}
+
 func TestEndsOfWaitForReturn(t *testing.T) {
 	for name, tt := range map[string]struct {
 		event func(*expirySite)

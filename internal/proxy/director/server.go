@@ -75,6 +75,8 @@ type server struct {
 	vacancyEndsElsewhere time.Time // the latest one that another node has reported
 	isVacated            bool      // at the last assessment; see Director.vacatedFor
 	lastWait, waitEnds   time.Time // see Director.noteWait
+	awaitedUntil         time.Time // see Director.noteRefusal
+	awaitedFrom          uint64    // the hash of the removed server
 }
 
 // newServer returns a server, and watches its health until server.stop. d.mu is held.

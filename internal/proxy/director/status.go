@@ -306,6 +306,8 @@ type PoolServer struct {
 	HasUnanswered bool
 	// UsersWaitFor is the time until users for whom the server does not work may return to an earlier one.
 	UsersWaitFor time.Duration
+	// AwaitedFor is the time until the users of a server that a reload has removed may return to this one.
+	AwaitedFor time.Duration
 	// Works means that it is in use, and neither fails nor hangs. TakesUsers means that its weight lets it get
 	// new users.
 	Works, TakesUsers bool
@@ -319,6 +321,7 @@ func (d *Director) describeServers() map[string]PoolServer {
 			HangsFor:      s.hang.duration(),
 			HasUnanswered: len(s.unanswered) > 0,
 			UsersWaitFor:  d.usersWaitFor(s),
+			AwaitedFor:    d.awaitedFor(s),
 			Works:         d.works(s),
 			TakesUsers:    find(withoutZeroWeights(d.inUse(s.pool)), s.hash) != nil,
 		}

@@ -87,12 +87,33 @@ func (d *Director) works(s *server) bool {
 // waitShownFor is how long operators see that users have had to wait because of a server that is not failing.
 const waitShownFor = 10 * time.Second
 
-// noteWait remembers that a user of a substitute that does not work has to wait for an earlier server. s may
-// be nil. d.mu is held.
-func (d *Director) noteWait(s *server, wait time.Duration) {
-	if s == nil {
+// noteRefusal remembers that u has to wait for one of the candidates. Operators see that at the user's
+// last server, or at the awaited ones if a reload has removed it. d.mu is held.
+func (d *Director) noteRefusal(u *user, candidates []choice, recent recentUse) {
+	if last := d.serverWithHash(u.pool, recent.last); last != nil {
+		d.noteWait(last, recent.remaining())
 		return
 	}
+	ends := time.Now().Add(recent.remaining())
+	for _, c := range candidates {
+		if recent.isOutdated(c.server) && ends.After(c.awaitedUntil) {
+			c.awaitedUntil = ends
+			c.awaitedFrom = recent.last
+		}
+	}
+}
+
+// awaitedFor returns PoolServer.AwaitedFor. d.mu is held.
+func (d *Director) awaitedFor(s *server) time.Duration {
+	if d.serverWithHash(s.pool, s.awaitedFrom) != nil {
+		return 0
+	}
+	return max(time.Until(s.awaitedUntil), 0)
+}
+
+// noteWait remembers that a user of a substitute that does not work has to wait for an earlier server.
+// d.mu is held.
+func (d *Director) noteWait(s *server, wait time.Duration) {
 	s.lastWait = time.Now()
 	if ends := s.lastWait.Add(wait); ends.After(s.waitEnds) {
 		s.waitEnds = ends
