@@ -311,6 +311,57 @@ func TestNoEarlyReturn(t *testing.T) {
 	})
 }
 
+// TestFailoverWithoutTarget: the only other server is outdated, so all nodes go on using the substitute.
+func TestFailoverWithoutTarget(t *testing.T) {
+	afterFailover(t, func(t *testing.T, s *expirySite, _ time.Time) {
+		d := s.nodes[0]
+		d.mu.Lock()
+		group := d.groupOf("pool", expiringUser)
+		d.mu.Unlock()
+		h := s.attempt(1, "b")
+		h.Served()
+		defer h.Release()
+
+		// Only the first node knows of the failover, as after the others have given it up.
+		d.mu.Lock()
+		b := d.serverNamed("pool/b")
+		d.exclude(b, failover{Name: group.name, Server: b.hash})
+		d.mu.Unlock()
+		s.visit(0, "b")
+		elapse(lease)
+		if mustLeave(h) {
+			t.Error("the sessions on another node end")
+		}
+	})
+}
+
+// TestFailoverAwaitsExpiry: a failed delivery ends no session while the user could get no other server.
+func TestFailoverAwaitsExpiry(t *testing.T) {
+	afterFailover(t, func(t *testing.T, s *expirySite, left time.Time) {
+		d := s.nodes[0]
+		h := connect(t, d, expiringUser)
+		h.Served()
+		for time.Since(left) < UserExpiry+2*lease {
+			d.healthOf("a").Served(health.LMTP, "eve@example.net", resultOK)
+			d.condemn("b")
+			d.healthOf("b").Served(health.LMTP, expiringUser, resultFailed)
+			elapse(time.Second)
+			if time.Since(left) >= UserExpiry {
+				continue
+			}
+			if mustLeave(h) {
+				t.Fatalf("the session ends after %v", time.Since(left))
+			}
+			if d.Health().Servers["pool/b"].UsersWaitFor == 0 {
+				t.Fatal("operators see no wait")
+			}
+		}
+		if !mustLeave(h) {
+			t.Error("the user does not fail over after the wait")
+		}
+	})
+}
+
 // TestWaitAfterRemoval: the substitute has left the pool, so operators see the wait at the first server.
 func TestWaitAfterRemoval(t *testing.T) {
 	afterFailover(t, func(t *testing.T, s *expirySite, left time.Time) {
