@@ -71,6 +71,35 @@ func (b meteredBody) Close() error {
 	return b.Body.Close()
 }
 
+// TestSearchOfHeaders: only a key for the body opens messages, if the store has the headers.
+func TestSearchOfHeaders(t *testing.T) {
+	t.Parallel()
+	for _, withoutHeaders := range []bool{false, true} {
+		h := newHost(t, imapserver.DefaultSettings())
+		store := h.metered()
+		store.withoutHeaders.Store(withoutHeaders)
+		c := h.login(h.listen(imapserver.ListenerOptions{}))
+		for n, lines := range []int{0, 1, 1000, 100_000} {
+			h.deliverText(fmt.Sprintf("X-Parity: %d\r\n\r\n", n%2) + strings.Repeat("X-Parity: 0\r\n", lines))
+		}
+		c.ok("SELECT INBOX")
+		for keys, want := range map[string]string{
+			"HEADER X-Parity 1":             "* SEARCH 2 4",
+			"NOT HEADER X-Parity 1":         "* SEARCH 1 3",
+			"HEADER X-Parity 0 BODY Parity": "* SEARCH 3",
+			"OR HEADER X-Parity 1 BODY 0":   "* SEARCH 2 3 4",
+		} {
+			store.opened.Store(0)
+			if got := strings.TrimSpace(c.ok("SEARCH " + keys)[0]); got != want {
+				t.Errorf("%s: got %q, want %q", keys, got, want)
+			}
+			if opened := store.opened.Load(); opened > 0 && !withoutHeaders && !strings.Contains(keys, "BODY") {
+				t.Errorf("%s: %d messages were opened", keys, opened)
+			}
+		}
+	}
+}
+
 // TestListOfHeaders compares each answer with that for a FETCH which needs whole messages. The first list
 // opens no message if the store has the headers, and the second reads nothing, but has the latest flags.
 func TestListOfHeaders(t *testing.T) {

@@ -142,6 +142,9 @@ func entryOf(key imapwire.SearchKey) keyEntry {
 // prepareText is keyEntry.prepare for a imapwire.SearchText.
 func prepareText(s *search, key imapwire.SearchKey) (match, error) {
 	k := key.(imapwire.SearchText)
+	if !k.Envelope && (k.Fuzzy || k.In != imapwire.InHeader) {
+		s.readsBodies = true
+	}
 	if k.Fuzzy && k.Text != "" {
 		s.fuzzy = true
 		return newFuzzyText(k).match, nil

@@ -34,6 +34,8 @@ type search struct {
 	buffers *message.Matcher // the matcher that has the buffers; all matchers use them in turn
 	fuzzy   bool             // a FUZZY key searches text
 
+	readsBodies bool // a key needs more of a message than its header
+
 	// After the search, decided has the messages that matched all keys in byFlags, if each of them was
 	// compared with the other keys.
 	decided imap.UIDSet
@@ -202,7 +204,12 @@ func (s *search) inStages(uids imap.UIDSet, scan func(searchStage, imap.UIDSet) 
 func (s *search) evaluate(ctx context.Context, stage searchStage, uids imap.UIDSet, alive func() error, result *found) error {
 	keys, fields := s.byRows, s.fields|mailstore.FieldFlags
 	if stage == textStage {
-		keys, fields = s.byTexts, fields|mailstore.FieldBody
+		keys = s.byTexts
+		if s.readsBodies {
+			fields |= mailstore.FieldBody
+		} else {
+			fields |= mailstore.FieldHeader
+		}
 	}
 	s.page.Guest = s.guest
 	left := int(uidset.Count(uids))

@@ -63,6 +63,27 @@ func (m *candidate) readEnvelope() error {
 	return nil
 }
 
+// readHeader returns the header from the row, or else from the message's bytes.
+func (m *candidate) readHeader() ([]byte, error) {
+	if len(m.row.Header) > 0 {
+		return m.row.Header, nil
+	}
+	parsed, err := m.structure()
+	if err != nil {
+		return nil, err
+	}
+	body, err := m.open()
+	if err != nil {
+		return nil, err
+	}
+	r := parsed.Root.Header()
+	header := make([]byte, min(r.Len(), maxHeader))
+	if _, err := body.ReadAt(header, r.Start); err != nil && err != io.EOF {
+		return nil, unreadable(err)
+	}
+	return header, nil
+}
+
 // open opens the message's bytes.
 func (m *candidate) open() (io.ReaderAt, error) {
 	if m.body == nil {
@@ -106,31 +127,35 @@ func (x *hasText) match(m *candidate) (bool, error) {
 	if err := m.checkDeadline(); err != nil {
 		return false, err
 	}
-	parsed, err := m.structure()
-	if err != nil {
-		return false, err
-	}
 	if m.buffers != x.Matcher {
 		x.TakeBuffers(m.buffers)
 		m.buffers = x.Matcher
+	}
+	if x.In == imapwire.InHeader {
+		return x.matchHeader(m)
+	}
+	parsed, err := m.structure()
+	if err != nil {
+		return false, err
 	}
 	body, err := m.open()
 	if err != nil {
 		return false, err
 	}
-	if x.In != imapwire.InHeader {
-		ok, err := x.Matcher.Text(parsed, body, x.In == imapwire.InText)
-		if err != nil {
-			return false, unreadable(err)
-		}
-		return ok || x.inAttachments(m), nil
+	ok, err := x.Matcher.Text(parsed, body, x.In == imapwire.InText)
+	if err != nil {
+		return false, unreadable(err)
 	}
+	return ok || x.inAttachments(m), nil
+}
+
+func (x *hasText) matchHeader(m *candidate) (bool, error) {
 	if m.header == nil {
-		r := parsed.Root.Header()
-		m.header = make([]byte, min(r.Len(), maxHeader))
-		if _, err := body.ReadAt(m.header, r.Start); err != nil && err != io.EOF {
-			return false, unreadable(err)
+		header, err := m.readHeader()
+		if err != nil {
+			return false, err
 		}
+		m.header = header
 		m.named = make(map[string][]byte)
 	}
 	fields, ok := m.named[x.Field]
