@@ -104,9 +104,10 @@ func (c *Codec) firstFrame(data []byte, needsChecksum bool) []byte {
 // A HeaderReader sets the field Header of the rows of one page. It leaves the field empty after any
 // failure, which Messages.Body then reports for that message alone.
 type HeaderReader struct {
-	// NeedsWholeData means that Add has found no header in the Data of a message without a blob. It
-	// is for callers that give only the beginning of these Data.
-	NeedsWholeData bool
+	// CutAt is set by a caller that gives at most this many bytes of the Data of a message without a
+	// blob. Incomplete then has the rows whose header needs the whole Data.
+	CutAt      int
+	Incomplete []int
 
 	codec  *Codec
 	inBlob []blobHeader
@@ -140,8 +141,17 @@ func (h *HeaderReader) Add(p *mailstore.Page, b *Stored, size int64) int {
 	row, n := len(p.Rows)-1, int(headerSize)
 	switch {
 	case b.Blob.IsZero():
-		p.Rows[row].Header = h.codec.inlineHeader(b, size, n)
-		h.NeedsWholeData = h.NeedsWholeData || p.Rows[row].Header == nil
+		start := h.codec.firstPart(b)
+		switch {
+		case len(start) >= n:
+		case len(b.Data) == h.CutAt:
+			h.Incomplete = append(h.Incomplete, row)
+		default:
+			start, _ = h.codec.Unpack(b.Data, b.Encoding, size)
+		}
+		if len(start) >= n {
+			p.Rows[row].Header = bytes.Clone(start[:n])
+		}
 	case b.Encoding == Plain:
 		h.inBlob = append(h.inBlob, blobHeader{row: row, size: n, blob: b.Blob})
 	case b.Encoding == Frames && len(b.Data) >= sizeField:
@@ -151,23 +161,17 @@ func (h *HeaderReader) Add(p *mailstore.Page, b *Stored, size int64) int {
 	return n
 }
 
-func (c *Codec) inlineHeader(b *Stored, size int64, n int) []byte {
-	var start []byte
+// firstPart returns the beginning of a message without a blob, as far as it is packed apart.
+func (c *Codec) firstPart(b *Stored) []byte {
 	switch b.Encoding {
 	case Plain:
-		start = b.Data
+		return b.Data
 	case S2:
-		start = firstLiteral(b.Data)
+		return firstLiteral(b.Data)
 	case Zstd:
-		start = c.firstFrame(b.Data, false)
+		return c.firstFrame(b.Data, false)
 	}
-	if len(start) < n {
-		start, _ = c.Unpack(b.Data, b.Encoding, size)
-	}
-	if len(start) < n {
-		return nil
-	}
-	return bytes.Clone(start[:n])
+	return nil
 }
 
 // Finish reads the headers that are in blobs. An outage of the blob store ends it. h may be nil.

@@ -248,10 +248,9 @@ func FuzzUnpack(f *testing.F) {
 		if err == nil && int64(len(body)) != size || err != nil && mailbox.KindOf(err) != mailbox.Corrupt {
 			t.Errorf("%d bytes, want %d: %v", len(body), size, err)
 		}
-		const headerSize = 5
-		header := c.inlineHeader(&Stored{Data: data, Encoding: Encoding(e)}, size, headerSize)
-		if len(body) >= headerSize && !bytes.Equal(header, body[:headerSize]) {
-			t.Errorf("the header is %q, but the body begins with %q", header, body[:headerSize])
+		start := c.firstPart(&Stored{Data: data, Encoding: Encoding(e)})
+		if err == nil && !bytes.HasPrefix(body, start) {
+			t.Errorf("the first part is %q, but the body is %q", start, body)
 		}
 	})
 }

@@ -2,6 +2,7 @@ package postgres
 
 import (
 	"context"
+	"fmt"
 	"math"
 	"strings"
 
@@ -10,6 +11,7 @@ import (
 	"github.com/jackc/pgx/v5/pgtype"
 
 	"github.com/starling-mail/starling/internal/format/message"
+	"github.com/starling-mail/starling/internal/format/uidset"
 	"github.com/starling-mail/starling/internal/mailstore"
 	"github.com/starling-mail/starling/internal/mailstore/incoming"
 	"github.com/starling-mail/starling/internal/mailstore/records"
@@ -24,8 +26,10 @@ const contentFields = mailstore.FieldEnvelope | mailstore.FieldStructure | mails
 // bodyFields are the fields that come from the stored bytes of a message.
 const bodyFields = mailstore.FieldBody | mailstore.FieldHeader
 
-// startOfData has room for nearly all packed headers. PostgreSQL reads no more of the value than that.
-const startOfData = `CASE WHEN c.blob IS NULL THEN substring(c.data FOR 7900) ELSE c.data END`
+// startSize has room for nearly all packed headers. PostgreSQL reads no more of the value than that.
+const startSize = 7900
+
+var startOfData = fmt.Sprintf(`CASE WHEN c.blob IS NULL THEN substring(c.data FOR %d) ELSE c.data END`, startSize)
 
 // These are the conditions of the indexes messages_unseen and messages_marked (\Flagged or
 // \Deleted).
@@ -125,6 +129,9 @@ func (s *Store) page(
 		p.More = false
 		seen = guestSeen{}
 		headers = s.codec.NewHeaderReader(fields)
+		if fields&bodyFields == mailstore.FieldHeader {
+			headers.CutAt = startSize
+		}
 		from, to := spans(uids[:min(n, len(uids))])
 		args := []any{id[:], from, to, limit + 1}
 		if f := p.Only; f != (mailstore.Filter{}) {
@@ -142,9 +149,8 @@ func (s *Store) page(
 	if err == nil && p.ModSeq == 0 {
 		err = refuse(mailbox.NonExistent, op, "no such mailbox")
 	}
-	if err == nil && fields&bodyFields == mailstore.FieldHeader && headers.NeedsWholeData {
-		// A header is very long, or was packed in one piece with its body.
-		return s.page(ctx, queryFor, id, uids, fields|mailstore.FieldBody, limit, p)
+	if err == nil && headers != nil && len(headers.Incomplete) > 0 {
+		err = s.completeHeaders(ctx, queryFor, id, headers.Incomplete, p)
 	}
 	if err == nil {
 		headers.Finish(ctx, s.blobs, p)
@@ -153,6 +159,27 @@ func (s *Store) page(
 		semantics.ShowPrivateSeen(p.Rows, seen.flags)
 	}
 	return err
+}
+
+// completeHeaders reads the whole data of some rows of p, whose headers are very long, or were packed in one
+// piece with their bodies. A message that was expunged meanwhile gets no header.
+func (s *Store) completeHeaders(
+	ctx context.Context, queryFor func(mailstore.Fields, mailstore.Filter) string, id mailbox.ID, rows []int, p *mailstore.Page,
+) error {
+	var uids imap.UIDSet
+	rowOf := make(map[imap.UID]*mailstore.Row, len(rows))
+	for _, i := range rows {
+		uidset.Add(&uids, p.Rows[i].UID)
+		rowOf[p.Rows[i].UID] = &p.Rows[i]
+	}
+	var whole mailstore.Page
+	if err := s.page(ctx, queryFor, id, uids, mailstore.FieldStructure|bodyFields, len(rows), &whole); err != nil {
+		return err
+	}
+	for i := range whole.Rows {
+		rowOf[whole.Rows[i].UID].Header = whole.Rows[i].Header
+	}
+	return nil
 }
 
 // rowScanner returns a function that reads rows of pageQuery into p, until p has limit rows or

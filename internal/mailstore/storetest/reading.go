@@ -73,8 +73,10 @@ func testPageHeaders(f *fixture) {
 	for range 900 { // it cannot be compressed
 		long += " " + rand.Text() + "\r\n"
 	}
-	f.addMail(inbox, []byte(long+"\r\nA line.\r\n"))
-	want = append(want, long+"\r\n")
+	for _, header := range []string{long + "\r\n", "To: a\r\n\r\n", "To: b\r\n" + long + "\r\n"} {
+		f.addMail(inbox, []byte(header+"A line.\r\n"))
+		want = append(want, header)
+	}
 	var got []string
 	for _, r := range f.rows(inbox, mailstore.FieldHeader|mailstore.FieldStructure) {
 		if len(r.Header) > 0 {
