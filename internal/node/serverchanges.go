@@ -142,6 +142,9 @@ func (s servers) Change(ctx context.Context, o admin.ChangeServer) (out admin.De
 	}
 	if o.State != nil && *o.State == director.Draining {
 		err = s.director.AwaitDrain(ctx, name)
+		if ctx.Err() != nil { // as at a stop of this node, so that another attempt can succeed
+			return out, &mailbox.Error{Kind: mailbox.Unavailable, Op: "change servers", Text: name + " is not drained: the wait was interrupted"}
+		}
 		if err != nil {
 			return out, refuseServer("%s is not drained: %v", name, err)
 		}
