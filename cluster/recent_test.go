@@ -2,6 +2,7 @@ package cluster
 
 import (
 	"testing"
+	"time"
 
 	"github.com/starling-mail/starling/mailbox"
 )
@@ -23,5 +24,22 @@ func TestWriteHintsInARow(t *testing.T) {
 				await(t, "the hint at the other node", func() bool { return len(receiver.all()) > i })
 			}
 		})
+	}
+}
+
+// TestForgetOlderEvents: a replaced store can repeat the ModSeqs of both halves of the memory.
+func TestForgetOlderEvents(t *testing.T) {
+	box := mailbox.NewID()
+	r := newRecent(time.Hour)
+	for modSeq := range mailbox.ModSeq(recentSize + 2) {
+		r.fromStream([]mailbox.Event{change(box, modSeq+1)})
+	}
+	older := []mailbox.Event{change(box, 1)}
+	if r.lacks(older) {
+		t.Fatal("the change is forgotten too early")
+	}
+	r.forget()
+	if !r.lacks(older) {
+		t.Error("the change is still remembered")
 	}
 }

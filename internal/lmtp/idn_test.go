@@ -7,6 +7,7 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/starling-mail/starling/internal/auth"
 	"github.com/starling-mail/starling/internal/mailstore"
 	"github.com/starling-mail/starling/mailbox"
 )
@@ -112,4 +113,13 @@ func TestUnicodeSpellingWithPlainStore(t *testing.T) {
 func (s namedStore) CheckStored(ctx context.Context, name string) error {
 	_, err := s.User(ctx, name)
 	return err
+}
+
+// TestNameWithoutDomainHasOneSpelling: it must not be taken for a domain.
+func TestNameWithoutDomainHasOneSpelling(t *testing.T) {
+	for _, name := range []string{"jürgen", "xn--jrgen-kva"} {
+		if got := otherSpellings([]auth.Recipient{{Name: name}}); got != nil {
+			t.Errorf("%s: got %v", name, got)
+		}
+	}
 }

@@ -98,3 +98,33 @@ func TestCommandKeepsSessionOutOfStay(t *testing.T) {
 		t.Errorf("stayed: %t, error %v", stayed, err)
 	}
 }
+
+// TestRelocationIsReportedOnce: only the first command after a move must look for its effects.
+func TestRelocationIsReportedOnce(t *testing.T) {
+	s := newSession(0)
+	stay := NewStay()
+	stay.Add(s)
+	stay.End()
+	if stayed, err := s.work.AwaitRelocation(t.Context(), neverLeaving); !stayed || err != nil {
+		t.Fatalf("stayed: %t, error %v", stayed, err)
+	}
+	s.work.ForgetRelocation()
+	if stayed, err := s.work.AwaitRelocation(t.Context(), neverLeaving); stayed || err != nil {
+		t.Errorf("again: stayed: %t, error %v", stayed, err)
+	}
+}
+
+// TestSessionOfStayIsNotEnded: a command that waits for the move must not be cut by a later Plan for it.
+func TestSessionOfStayIsNotEnded(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		s := newSession(0)
+		stay := NewStay()
+		stay.Add(s)
+		s.work.Set(Running)
+		NewPlan(PoolMove, Options{Grace: time.Second}).AddRelocatable(s, stay)
+		pass(time.Minute)
+		if s.work.Planned() || s.work.Stopped() {
+			t.Errorf("planned: %t, stopped: %t", s.work.Planned(), s.work.Stopped())
+		}
+	})
+}

@@ -501,3 +501,17 @@ func TestHistoryOutlastsNode(t *testing.T) {
 		s.visit(0, "b")
 	})
 }
+
+// TestHistoryEndsByItself: a voter frees expired users only from time to time.
+func TestHistoryEndsByItself(t *testing.T) {
+	var v voter
+	const user, server = 1, 2
+	began := instant(time.Hour)
+	v.noteVisit(began, user, server)
+	if v.historyOf(began.add(UserExpiry-1), user) == nil {
+		t.Error("the user expires early")
+	}
+	if v.historyOf(began.add(UserExpiry), user) != nil {
+		t.Error("the user does not expire")
+	}
+}

@@ -292,3 +292,40 @@ func TestReportedHang(t *testing.T) {
 		})
 	}
 }
+
+// TestLongHangEndsWithAnswer: its requests have timed out, so only an answer of the storage shows its end.
+func TestLongHangEndsWithAnswer(t *testing.T) {
+	inBubble(t, 0, func(t *testing.T, _ *network) {
+		var h hang
+		began := time.Now()
+		h.update(began, time.Time{}, true)
+		elapse(longHang)
+		h.update(began, time.Time{}, true)
+		elapse(time.Second)
+		h.update(time.Time{}, time.Time{}, true)
+		if !h.now {
+			t.Error("the hang ends with the timeouts")
+		}
+		h.update(time.Time{}, time.Now(), true)
+		if h.now {
+			t.Error("the hang outlasts an answer")
+		}
+	})
+}
+
+// TestNoFailoverToEqualServer: a fault of both servers moves nobody, also before the first failover.
+func TestNoFailoverToEqualServer(t *testing.T) {
+	onTwoServers(t, func(t *testing.T, _ *network, nodes []*Director) {
+		d := nodes[0]
+		ada := connect(t, d, "ada")
+		d.healthOf("b").Served(health.LMTP, "eve", resultOK)
+		d.condemn("b")
+		elapse(time.Second)
+		d.condemn("a")
+		d.healthOf("a").Served(health.LMTP, "ada", resultFailed)
+		elapse(time.Second)
+		if mustLeave(ada) {
+			t.Error("the user must leave")
+		}
+	})
+}
