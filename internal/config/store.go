@@ -175,7 +175,8 @@ type S3 struct {
 	CAFile string `toml:"ca_file" path:"yes"`
 	// The size of the parts in which messages are uploaded. Each part is buffered in memory.
 	PartSize Size `toml:"part_size" default:"8MiB" min:"5MiB" max:"1GiB"`
-	// The size of the parts in which messages are downloaded.
+	// The size of the parts in which messages are downloaded. For clients that fetch messages in pieces,
+	// up to 32 parts stay in memory for ten seconds.
 	ReadSize Size `toml:"read_size" default:"1MiB" min:"4KiB" max:"64MiB"`
 	// The maximum number of connections to the server.
 	Connections int `toml:"connections" default:"64" min:"1" max:"10000"`
