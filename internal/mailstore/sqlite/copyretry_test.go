@@ -18,6 +18,7 @@ func TestLargeMoveRepeated(t *testing.T) {
 	const n = 100
 	failed := true
 	for nth := int32(1); failed && !t.Failed(); nth++ {
+		failed = false // also if -run leaves the subtest out
 		t.Run(fmt.Sprint("write ", nth), func(t *testing.T) {
 			var left atomic.Int32
 			v := newVFS(t, func(op fileOp) int32 {
