@@ -226,6 +226,7 @@ func (c *core) ask(u *user, kind byte) <-chan struct{} {
 	u.wanted = kind != askServer && kind != askOutdated
 	u.votes, u.inUse, u.keptOn = 0, 0, 0
 	u.outdatedFor = 0
+	u.previous = nil
 	u.answered = ^c.live // voters without a session will not answer
 	u.done = done
 	c.send(task{question{kind, u.key, u.server.hash}, u, u.round})
@@ -262,6 +263,9 @@ func (c *core) grant(u *user) bool {
 	u.granted = c.announced && c.suffice(u.votes)
 	if u.granted {
 		u.asked = askConsent // a remaining voter has missed a part of the history
+		for _, server := range u.previous {
+			c.send(task{question: question{kind: askPrevious, user: u.key, server: server}})
+		}
 	}
 	return u.granted
 }
@@ -362,6 +366,9 @@ func (c *core) count(l *link, t task, v vote) {
 	switch v.kind {
 	case yes:
 		u.votes |= l.bit
+		if v.value != 0 && !slices.Contains(u.previous, v.value) {
+			u.previous = append(u.previous, v.value)
+		}
 	case inUse:
 		u.inUse = v.value
 	case kept:

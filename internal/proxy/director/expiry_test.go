@@ -311,6 +311,61 @@ func TestNoEarlyReturn(t *testing.T) {
 	})
 }
 
+// TestNoEarlyReturnByThirdMajority: one voter misses the visit to a, another that to b, and the third the return.
+func TestNoEarlyReturnByThirdMajority(t *testing.T) {
+	onTwoServers(t, func(t *testing.T, n *network, nodes []*Director) {
+		s := &expirySite{network: n, nodes: nodes}
+		s.separate("n1", "n3")
+		elapse(2 * lease)
+		s.visit(0, "a")
+
+		s.heal()
+		s.separate("n2", "n1")
+		s.stop("a")
+		elapse(2 * lease)
+		s.visit(1, "b")
+
+		s.heal()
+		s.separate("n3", "n2")
+		s.stop("b")
+		elapse(2 * lease)
+		s.expectWait(2)
+		elapse(UserExpiry)
+		s.visit(2, "a")
+	})
+}
+
+// TestPreviousServer: a voter completes its history only for a user on another server, and prolongs no wait.
+func TestPreviousServer(t *testing.T) {
+	const user, previous, current = 1, 2, 3
+	began := instant(time.Hour)
+	now := began.add(time.Minute)
+	for name, tt := range map[string]struct {
+		visits []uint64
+		heldOn uint64
+		want   time.Duration
+	}{
+		"no history":           {nil, current, UserExpiry},
+		"only the current one": {[]uint64{current}, current, time.Minute},
+		"known as the last":    {[]uint64{previous}, current, time.Minute},
+		"known as earlier":     {[]uint64{previous, current}, current, time.Minute},
+		"a late question":      {nil, 0, 0},
+		"back on that server":  {nil, previous, 0},
+	} {
+		var v voter
+		for _, server := range tt.visits {
+			v.noteVisit(began, user, server)
+		}
+		v.sessions = map[uint64]*session{1: {users: map[uint64]uint64{user: tt.heldOn}}}
+		v.notePrevious(now, user, previous)
+		v.sessions = nil
+		v.noteVisit(now, user, current)
+		if got := v.historyOf(now, user).outdatedFor(now, previous); got != tt.want {
+			t.Errorf("%s: the server is outdated for %v, want %v", name, got, tt.want)
+		}
+	}
+}
+
 // TestFailoverWithoutTarget: the only other server is outdated, so all nodes go on using the substitute.
 func TestFailoverWithoutTarget(t *testing.T) {
 	afterFailover(t, func(t *testing.T, s *expirySite, _ time.Time) {

@@ -51,6 +51,14 @@ func (h *history) keptOn(now instant, other uint64) uint64 {
 	return h.last.server
 }
 
+// before returns the last server unless it is next, and otherwise 0. h may be nil.
+func (h *history) before(next uint64) uint64 {
+	if h == nil || h.last.server == next {
+		return 0
+	}
+	return h.last.server
+}
+
 // admit follows a consent to a server. h may be nil.
 func (h *history) admit(server uint64) {
 	if h == nil || h.last.server == server {
@@ -90,6 +98,24 @@ func (v *voter) noteVisit(now instant, user, server uint64) {
 	current := v.serverOf(user)
 	if current == 0 || current == server {
 		v.histories.Limited(user, maxHistories).add(now, server)
+	}
+}
+
+// notePrevious answers askPrevious. Only a majority need have heard of a visit, and another majority of the
+// next one. Without this, a third majority could lack the only voter that knows both.
+func (v *voter) notePrevious(now instant, user, server uint64) {
+	current := v.serverOf(user)
+	h := v.historyOf(now, user)
+	isKnown := h != nil && h.last.server == server || h.outdatedFor(now, server) > 0
+	switch {
+	case current == 0 || current == server || isKnown:
+	case h != nil && h.last.server == current:
+		h.earlier = slices.DeleteFunc(h.earlier, func(v visit) bool { return v.server == server })
+		h.earlier = append(h.earlier, visit{server: server, expires: h.last.expires})
+	default:
+		h = v.histories.Limited(user, maxHistories)
+		h.add(now, server)
+		h.admit(current)
 	}
 }
 

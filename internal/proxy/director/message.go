@@ -25,12 +25,13 @@ const (
 	// Voters of 0.15.0 answer the next kinds with none.
 	askConsentUnlessOutdated // askConsent, unless another server has served the user since this one
 	askOutdated              // has another server done so?
+	askPrevious              // the server has served the user before the one to which the voter has consented
 )
 
 // A vote is the answer to a question.
 type vote struct {
 	kind  byte
-	value uint64 // a server for inUse and kept, and a time.Duration for outdated
+	value uint64 // a server for inUse and kept, the previous one or 0 for yes, and a time.Duration for outdated
 }
 
 // The kinds of votes.

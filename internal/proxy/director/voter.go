@@ -107,6 +107,8 @@ func (v *voter) vote(now instant, s *session, q question) vote {
 		v.depart(now, departure{q.user, server, now.add(s.terms.Pause)})
 	case askKeep:
 		v.noteVisit(now, q.user, q.server)
+	case askPrevious:
+		v.notePrevious(now, q.user, q.server)
 	case askConsentUnlessKept:
 		last := v.historyOf(now, q.user).keptOn(now, q.server)
 		if server == 0 && last != 0 && last != q.server {
@@ -140,18 +142,19 @@ func (v *voter) vote(now instant, s *session, q question) vote {
 func (v *voter) consent(now instant, s *session, q question, server uint64) vote {
 	left, hasLeft := v.left[q.user]
 	pausing := hasLeft && left.server != q.server && now < left.until
+	h := v.historyOf(now, q.user)
 	switch {
 	case server != 0 && server != q.server:
 		return vote{inUse, server}
 	case s.users[q.user] == q.server:
-		return vote{kind: yes}
+		return vote{yes, h.before(q.server)}
 	case now < v.silentUntil, pausing, v.consents >= maxConsents:
 		return vote{kind: later}
 	}
-	v.historyOf(now, q.user).admit(q.server)
+	h.admit(q.server)
 	s.users[q.user] = q.server
 	v.consents++
-	return vote{kind: yes}
+	return vote{yes, h.before(q.server)}
 }
 
 // serverOf returns the server of a user, or 0.
