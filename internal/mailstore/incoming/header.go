@@ -144,7 +144,7 @@ func (h *HeaderReader) Add(p *mailstore.Page, b *Stored, size int64) int {
 		start := h.codec.firstPart(b)
 		switch {
 		case len(start) >= n:
-		case len(b.Data) == h.CutAt:
+		case h.CutAt > 0 && len(b.Data) == h.CutAt:
 			h.Incomplete = append(h.Incomplete, row)
 		default:
 			start, _ = h.codec.Unpack(b.Data, b.Encoding, size)

@@ -99,6 +99,22 @@ func TestHeaderPackedWithBody(t *testing.T) {
 	}
 }
 
+// TestIncompleteHeaders: a caller that has given the whole data is never asked for it again.
+func TestIncompleteHeaders(t *testing.T) {
+	rc := receiver(t, MaxInline)
+	d := mustCopy(t, rc, "", mail, nil)
+	for _, c := range []struct{ cutAt, size, want int }{{3, 3, 1}, {3, 2, 0}, {0, 3, 0}, {0, 0, 0}} {
+		var p mailstore.Page
+		p.Add()
+		headers := rc.codec.NewHeaderReader(mailstore.FieldHeader)
+		headers.CutAt = c.cutAt
+		headers.Add(&p, &Stored{Structure: d.Structure, Data: []byte(mail[:c.size])}, d.Bytes)
+		if len(headers.Incomplete) != c.want {
+			t.Errorf("%+v: got the rows %v", c, headers.Incomplete)
+		}
+	}
+}
+
 // TestHeaderInFrameWithBody has a blob whose frames are all of one size, as in older stores.
 func TestHeaderInFrameWithBody(t *testing.T) {
 	rc, meter := framing(t)
