@@ -82,7 +82,7 @@ func hangProblem(b *BackendFacts, hasTarget bool) Problem {
 }
 
 func waitProblem(b *BackendFacts) Problem {
-	p := newProblem(ReturnDelayed, b.name(), "Users for whom the backend %s does not work cannot return to their earlier backend yet.", b.name())
+	p := newProblem(ReturnDelayed, b.name(), "Users who have just moved can neither use the backend %s nor return to their earlier one yet.", b.name())
 	p.Impact = waitImpact(b.UsersWaitFor)
 	p.Remedy = "Wait. " + waitRemedy(b)
 	return p

@@ -309,7 +309,7 @@ groups:
         for: 5m
         labels: { severity: warning, kind: return_delayed }
         annotations:
-          summary: 'Users for whom the backend {{ $labels.subject }} does not work keep waiting for their earlier backend.'
+          summary: 'Users who cannot use the backend {{ $labels.subject }} keep waiting for their earlier backend.'
           runbook: docs/troubleshooting.md#users-wait-for-their-earlier-backend
       - alert: StarlingMoveDelayed
         expr: 'sum by (namespace, subject) (starling_problem{kind="move_delayed"})'

@@ -68,9 +68,10 @@ func (d *Director) localUse(now instant, u *user) (recent recentUse) {
 	return recent
 }
 
-// errOutdatedCache returns the reason why a user gets no server yet.
+// errOutdatedCache returns the reason why a user gets no server yet. It blames no server: all may work, if a
+// voter has missed the user's last move.
 func errOutdatedCache(wait time.Duration) error {
-	return fmt.Errorf("the user's last server does not work, and the user may return to an earlier one only in %v",
+	return fmt.Errorf("the user has just left each server that is available, and may return only in %v",
 		wait.Round(time.Second))
 }
 

@@ -304,7 +304,7 @@ type PoolServer struct {
 	HangsFor time.Duration // according to this node; 0 if it does not hang
 	// HasUnanswered means that users stay because the server may still do work for them.
 	HasUnanswered bool
-	// UsersWaitFor is the time until users for whom the server does not work may return to an earlier one.
+	// UsersWaitFor is the time until users who cannot use the server may return to an earlier one.
 	UsersWaitFor time.Duration
 	// AwaitedFor is the time until the users of a server that a reload has removed may return to this one.
 	AwaitedFor time.Duration
