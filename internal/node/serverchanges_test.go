@@ -10,6 +10,7 @@ import (
 	"github.com/starling-mail/starling/cluster"
 	"github.com/starling-mail/starling/internal/admin"
 	"github.com/starling-mail/starling/internal/proxy/director"
+	"github.com/starling-mail/starling/mailbox"
 )
 
 func TestWarningOfMove(t *testing.T) {
@@ -54,8 +55,11 @@ func TestWaitingDrain(t *testing.T) {
 	ctx, cancel := context.WithTimeout(t.Context(), 10*time.Millisecond)
 	defer cancel()
 	_, err = s.newServers().Change(ctx, admin.ChangeServer{Server: b, State: new(director.Draining)})
-	if err == nil || !s.director.InUse("mail/"+b) {
-		t.Errorf("the server is drained: %v", err)
+	if err == nil || mailbox.KindOf(err) != mailbox.Unavailable {
+		t.Errorf("got %v, want a temporary error", err)
+	}
+	if !s.director.InUse("mail/" + b) {
+		t.Error("the server is drained")
 	}
 }
 

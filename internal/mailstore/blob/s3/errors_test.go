@@ -8,6 +8,7 @@ import (
 	"strings"
 	"sync/atomic"
 	"testing"
+	"time"
 
 	"github.com/starling-mail/starling/internal/mailstore/blob"
 	"github.com/starling-mail/starling/internal/mailstore/blob/s3"
@@ -44,11 +45,7 @@ func TestBadRequest(t *testing.T) {
 				}
 			}))
 			t.Cleanup(server.Close)
-			o := s3.Options{
-				Endpoint: server.Listener.Addr().String(), Insecure: true, PathStyle: true,
-				Bucket: "mail", Region: "us-east-1", AccessKey: "key", SecretKey: "secret",
-				Retries: 1,
-			}
+			o := mockOptions(server)
 			s := open(t, o)
 
 			failing.Store(true)
@@ -66,5 +63,36 @@ func TestBadRequest(t *testing.T) {
 				}
 			}
 		})
+	}
+}
+
+// TestIgnoredRange: a server that always sends the whole object must not pass its beginning off as a later part.
+func TestIgnoredRange(t *testing.T) {
+	t.Parallel()
+	const content = "first second"
+	server := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, _ *http.Request) {
+		w.Header().Set("Last-Modified", time.Now().UTC().Format(http.TimeFormat))
+		io.WriteString(w, content)
+	}))
+	t.Cleanup(server.Close)
+	s := open(t, mockOptions(server))
+
+	p := make([]byte, len("first"))
+	n, err := s.ReadRange(t.Context(), blob.NewID(), p, 0)
+	if err != nil || string(p[:n]) != "first" {
+		t.Errorf("from the beginning: got %q, %v", p[:n], err)
+	}
+	n, err = s.ReadRange(t.Context(), blob.NewID(), p, int64(len("first ")))
+	if err == nil || !strings.Contains(err.Error(), "ignores ranges") {
+		t.Errorf("from the middle: got %q, %v", p[:n], err)
+	}
+}
+
+// mockOptions returns the options for a Store on a mock of S3.
+func mockOptions(server *httptest.Server) s3.Options {
+	return s3.Options{
+		Endpoint: server.Listener.Addr().String(), Insecure: true, PathStyle: true,
+		Bucket: "mail", Region: "us-east-1", AccessKey: "key", SecretKey: "secret",
+		Retries: 1,
 	}
 }
