@@ -8,6 +8,7 @@ import (
 	"fmt"
 	"os"
 	"regexp"
+	"slices"
 	"strings"
 	"sync"
 	"testing"
@@ -235,6 +236,10 @@ func (p *nfsPool) hangAlone() (hasMoved bool) {
 	for _, user := range users {
 		p.deliver(user)
 	}
+	// If the second server was slow to answer its first probe, usersOf has taken some of its users.
+	users = slices.DeleteFunc(users, func(user string) bool { return p.serverOf(user) != p.Servers[0] })
+	logBefore, err := p.Servers[1].DovecotLog()
+	e2e.Must(p.t, err)
 	restore, err := p.Filer.CutOff(p.Servers[0])
 	e2e.Must(p.t, err)
 	var senders sync.WaitGroup
@@ -248,7 +253,7 @@ func (p *nfsPool) hangAlone() (hasMoved bool) {
 	err = restore()
 	senders.Wait()
 	e2e.Must(p.t, errors.Join(err, logErr))
-	return strings.Contains(log, "saved mail")
+	return strings.Count(log, "saved mail") > strings.Count(logBefore, "saved mail")
 }
 
 func TestNFSAlone(t *testing.T) {
