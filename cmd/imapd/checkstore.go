@@ -19,7 +19,7 @@ func (a *app) checkStoreCommand() *cobra.Command {
 		Short: "Check the store for damage, and repair it",
 		Long: `Check counts, quotas and message structures, and whether each message has its body.
 The server may keep running. With S3, it reads a byte of each object, and lists the messages whose
-objects the bucket refuses to send, such as archived ones.
+objects the bucket does not send, such as archived ones.
 
 --repair corrects wrong counts and removes data that belongs to no message; large messages
 first stay in quarantine for 30 days. It never changes a message, or a database with damaged

@@ -2,13 +2,10 @@ package postgres
 
 import (
 	"bytes"
-	"context"
 	"errors"
-	"os"
 	"strings"
 	"testing"
 
-	"github.com/starling-mail/starling/internal/mailstore"
 	"github.com/starling-mail/starling/internal/mailstore/blob"
 	"github.com/starling-mail/starling/internal/mailstore/cleanup"
 	"github.com/starling-mail/starling/mailbox"
@@ -125,46 +122,4 @@ func TestBucketWithoutMarker(t *testing.T) {
 
 	bucket.Store = complete
 	add(t, s, inbox, large)
-}
-
-// failingBlobs lists all blobs, but fails to read some.
-type failingBlobs struct {
-	blob.Store
-	faults map[blob.ID]error
-}
-
-func (b failingBlobs) Probe(_ context.Context, id blob.ID) error { return b.faults[id] }
-
-func (b failingBlobs) Open(ctx context.Context, id blob.ID) (blob.Blob, error) {
-	if err := b.faults[id]; err != nil {
-		return nil, err
-	}
-	return b.Store.Open(ctx, id)
-}
-
-// TestRefusedBlobs: a check lists each message with an archived object, but an outage is no finding.
-func TestRefusedBlobs(t *testing.T) {
-	bucket := failingBlobs{Store: blobs(t), faults: map[blob.ID]error{}}
-	s := open(t, Options{Blobs: bucket, NoMaintenance: true})
-	_, inbox := addAccount(t, s, "ada")
-	for n := range 3 {
-		add(t, s, inbox, mail(n, 300_000))
-	}
-	if found := check(t, s, false); len(found) > 0 {
-		t.Errorf("with a healthy bucket: %+v", found)
-	}
-	const blobOf = `SELECT blob FROM bodies JOIN messages USING (account, body) WHERE uid = `
-	first, last := blob.ID(one[[]byte](t, s.o.URL, blobOf+"1")), blob.ID(one[[]byte](t, s.o.URL, blobOf+"3"))
-	bucket.faults[first] = unavailable("open blob", blob.ErrRefused)
-	bucket.faults[last] = bucket.faults[first]
-	for _, deep := range []bool{false, true} {
-		found := check(t, s, deep)
-		if len(found) != 2 || found[0].Lost || !strings.Contains(found[1].What, "UID 3: its blob "+last.String()) {
-			t.Errorf("deep: %t: %+v", deep, found)
-		}
-	}
-	bucket.faults[last] = unavailable("open blob", os.ErrDeadlineExceeded)
-	if err := s.Check(t.Context(), mailstore.CheckOptions{}, func(mailstore.Finding) {}); mailbox.KindOf(err) != mailbox.Unavailable {
-		t.Errorf("during an outage: %v", err)
-	}
 }

@@ -2,6 +2,7 @@ package postgres
 
 import (
 	"cmp"
+	"context"
 	"encoding/binary"
 	"errors"
 	"fmt"
@@ -41,8 +42,8 @@ func (d *bodyRow) String() string {
 type damage struct {
 	fault string
 	blob  blob.ID
-	// refused means that the blob is probably intact, but cannot be read until an administrator acts.
-	refused bool
+	// unreadable means that the blob store does not send the blob, which is probably intact.
+	unreadable bool
 }
 
 // contents checks each body, and then reports each message with a damaged one. No index leads from a
@@ -55,9 +56,9 @@ func (c *checker) contents() error {
 	damaged := make(map[bodyKey]damage)
 	if err := c.bodies(func(d *bodyRow) error {
 		fault, err := c.fault(d, listed)
-		if errors.Is(err, blob.ErrRefused) {
+		if c.concernsOneBlob(c.ctx, err) {
 			fault = fmt.Sprintf("its blob %s cannot be read: %v", d.Blob, err)
-			damaged[d.bodyKey] = damage{fault: fault, blob: d.Blob, refused: true}
+			damaged[d.bodyKey] = damage{fault: fault, blob: d.Blob, unreadable: true}
 			return nil
 		}
 		if fault != "" {
@@ -68,6 +69,15 @@ func (c *checker) contents() error {
 		return err
 	}
 	return c.messages(damaged)
+}
+
+// concernsOneBlob reports whether a blob could not be read although the blob store works. An outage ends
+// the check instead, because it would list all messages.
+func (c *checker) concernsOneBlob(ctx context.Context, err error) bool {
+	if errors.Is(err, blob.ErrRefused) {
+		return true
+	}
+	return mailbox.KindOf(err) == mailbox.Unavailable && c.s.readMarker(ctx) == nil
 }
 
 // messages reports the messages whose body is missing or damaged, or has another size.
@@ -96,7 +106,7 @@ func (c *checker) messages(damaged map[bodyKey]damage) error {
 		case r.dead:
 		case r.missing:
 			c.lost("%s, UID %d: its body is missing", c.place(r.acct, r.box), r.uid)
-		case d.refused && d.blob == r.Blob:
+		case d.unreadable && d.blob == r.Blob:
 			c.found("%s, UID %d: %s", c.place(r.acct, r.box), r.uid, d.fault)
 		case isDamaged && d.blob == r.Blob: // otherwise a change of the format has replaced the blob
 			c.lost("%s, UID %d: %s", c.place(r.acct, r.box), r.uid, d.fault)
@@ -187,7 +197,7 @@ func (c *checker) listBlobs() (listed []uint64, err error) {
 			return nil, err
 		}
 	}
-	refused, err := c.refusedBlobs()
+	failed, err := c.probeBlobs()
 	if err != nil {
 		return nil, err
 	}
@@ -196,7 +206,7 @@ func (c *checker) listBlobs() (listed []uint64, err error) {
 		if err != nil {
 			return nil, err
 		}
-		if !refused[info.ID] {
+		if !failed[info.ID] {
 			listed = append(listed, blobKey(info.ID, info.Size))
 		}
 		isMarker := info.ID == blob.ID(c.s.system) || info.ID == c.s.ownerID()
@@ -218,15 +228,15 @@ func (c *checker) listBlobs() (listed []uint64, err error) {
 // probesAtOnce is the number of blobs that are probed at the same time.
 const probesAtOnce = 32
 
-// refusedBlobs returns the blobs that the blob store lists, but refuses to send. A deep check needs
-// none, because it reads all blobs anyway.
-func (c *checker) refusedBlobs() (map[blob.ID]bool, error) {
+// probeBlobs returns the blobs that the blob store lists, but has not sent. The check reads these again,
+// so a passing error is no finding. A deep check needs no probes, because it reads all blobs anyway.
+func (c *checker) probeBlobs() (map[blob.ID]bool, error) {
 	prober, mayRefuse := c.s.o.Blobs.(blob.Prober)
 	if !mayRefuse || c.deep {
 		return nil, nil
 	}
-	var mu sync.Mutex // guards refused
-	refused := make(map[blob.ID]bool)
+	var mu sync.Mutex // guards failed
+	failed := make(map[blob.ID]bool)
 	probes, ctx := errgroup.WithContext(c.ctx)
 	probes.SetLimit(probesAtOnce)
 	for info, err := range c.s.blobs.List(ctx) {
@@ -236,17 +246,17 @@ func (c *checker) refusedBlobs() (map[blob.ID]bool, error) {
 		probes.Go(func() error {
 			err := prober.Probe(ctx, info.ID)
 			switch {
-			case errors.Is(err, blob.ErrRefused):
+			case c.concernsOneBlob(ctx, err):
 				mu.Lock()
 				defer mu.Unlock()
-				refused[info.ID] = true
+				failed[info.ID] = true
 			case err != nil && mailbox.KindOf(err) != mailbox.NonExistent: // otherwise it was deleted meanwhile
 				return fmt.Errorf("blob %s: %w", info.ID, err)
 			}
 			return nil
 		})
 	}
-	return refused, probes.Wait()
+	return failed, probes.Wait()
 }
 
 // quarantine puts all orphans in quarantine, also if maintenance has found too many to do so.
