@@ -222,6 +222,33 @@ func TestHalfWorkingSubstitute(t *testing.T) {
 	})
 }
 
+// TestConnectedUserAwaitsReturn: a user with sessions waits only while the substitute fails, and the first
+// server is outdated.
+func TestConnectedUserAwaitsReturn(t *testing.T) {
+	afterFailover(t, func(t *testing.T, s *expirySite, _ time.Time) {
+		d := s.nodes[0]
+		h := connect(t, d, expiringUser)
+		h.Served()
+		awaitsAfterFailure := func() bool {
+			d.condemn("b")
+			d.mu.Lock()
+			d.assess(d.serverNamed("pool/b"))
+			d.mu.Unlock()
+			return h.AwaitsReturn()
+		}
+		if h.AwaitsReturn() {
+			t.Error("the user waits on a healthy substitute")
+		}
+		if !awaitsAfterFailure() {
+			t.Error("the user does not wait on a failing substitute")
+		}
+		elapse(UserExpiry + lease)
+		if awaitsAfterFailure() {
+			t.Error("the user still waits after the expiry")
+		}
+	})
+}
+
 // TestLastServerOutranksNewHome: a node with other weights or servers leaves the user on the usual server.
 func TestLastServerOutranksNewHome(t *testing.T) {
 	afterSubstitute(t, func(t *testing.T, s *expirySite) {

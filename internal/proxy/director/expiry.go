@@ -111,7 +111,12 @@ func (h *Hold) Refused() (getsAnother bool) {
 func (h *Hold) AwaitsReturn() bool {
 	h.d.mu.Lock()
 	defer h.d.mu.Unlock()
-	return !h.u.served && time.Now().Before(cmp.Or(h.u.domain, h.u).mayReturnAt)
+	group := cmp.Or(h.u.domain, h.u)
+	if !h.u.served && time.Now().Before(group.mayReturnAt) {
+		return true
+	}
+	// A user with sessions would have left a failing server too.
+	return h.u.server.condition == failing && h.d.targetsOutdatedFor(group, h.u.server) > 0
 }
 
 // updateExpiry tells the voters the result of a user's connections. They note the home too, because the next
