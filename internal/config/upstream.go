@@ -56,10 +56,10 @@ type Upstream struct {
 	// and other ports use STARTTLS unless `tls` is `"none"`. Write `starttls://host:port` to use
 	// STARTTLS even then. The host of one of `servers` stands for the user's server.
 	POP3 string `toml:"pop3"`
-	// Where ManageSieve clients are passed on to, in the same form as `pop3`. If it is empty, these
-	// users have no ManageSieve.
+	// Where ManageSieve clients are passed on to, in the same form as `pop3`, except that a host always
+	// stands for itself. If it is empty, these users have no ManageSieve.
 	ManageSieve string `toml:"managesieve"`
-	// Where submission clients are passed on to, in the same form as `pop3`. If it is empty, these
+	// Where submission clients are passed on to, in the same form as `managesieve`. If it is empty, these
 	// users cannot send through Starling.
 	Submission string `toml:"submission"`
 	// Where deliveries are passed on to, in the same form as `pop3`, or as `unix:` and the absolute
