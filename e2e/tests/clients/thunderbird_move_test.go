@@ -112,6 +112,8 @@ func (u *movingUser) moveDuring(t *testing.T, batch mailBatch, home func() strin
 	operation()
 	ended := time.Now()
 
+	// Thunderbird overlooks a mail that arrives while it opens the inbox again and expunges.
+	u.call(nil, "rest")
 	c = e2e.LoginAt(t, home(), e2e.User)
 	defer c.Close()
 	e2e.Append(t, c, "INBOX", e2e.Mail("after "+batch.name))
