@@ -17,6 +17,9 @@ type AppPassword struct {
 	// SelfService means that the user has made it, with no other proof than the main password. So it
 	// ends when that password is replaced.
 	SelfService bool `json:"self_service,omitempty"`
+	// SourceHash is set if a login source had the main password at that time. It is a password hash of
+	// SourceLogin.Password, and the app password works only while the source confirms that value.
+	SourceHash string `json:"source_hash,omitempty"`
 	// Used and Address are the time of the last recorded use and the client's address. Both are
 	// zero before the first use.
 	Used    time.Time  `json:"used,omitzero"`
@@ -39,7 +42,8 @@ func (c UserChange) applyAppPasswords(u *User) {
 		selfService := func(p AppPassword) bool { return p.SelfService }
 		u.AppPasswords = slices.DeleteFunc(slices.Clone(u.AppPasswords), selfService)
 	}
-	if added := c.AddAppPassword; added != nil {
+	passwordChanged := c.AddIfPassword != nil && *c.AddIfPassword != u.Password
+	if added := c.AddAppPassword; added != nil && !passwordChanged {
 		sameHash := func(p AppPassword) bool { return p.Hash == added.Hash }
 		if !slices.ContainsFunc(u.AppPasswords, sameHash) {
 			u.AppPasswords = append(slices.Clip(u.AppPasswords), *added)

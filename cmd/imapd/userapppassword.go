@@ -4,14 +4,12 @@ import (
 	"cmp"
 	"fmt"
 	"net/netip"
-	"strconv"
 	"strings"
 	"time"
 
 	"github.com/spf13/cobra"
 
 	"github.com/starling-mail/starling/internal/admin"
-	"github.com/starling-mail/starling/internal/auth"
 	"github.com/starling-mail/starling/mailbox"
 )
 
@@ -114,35 +112,5 @@ mailboxes: these stay valid, and "imapd acl list USER" shows them.`,
 		RunE: func(cmd *cobra.Command, args []string) error {
 			return a.changeLogin(args[0], admin.RevokeAppPassword{User: args[0], Name: args[1]})
 		},
-	}
-}
-
-// setPassword sets a user's password or hash, and names the app passwords that end with the old one.
-func (a *app) setPassword(user string, o admin.Operation[admin.None]) error {
-	list := admin.ListAppPasswords{User: user}
-	before, _ := do(a, list) // the change reports the same faults in its own words
-	if err := change(a, o); err != nil {
-		return err
-	}
-	names := auth.SelfServiceNames(before)
-	if len(names) == 0 {
-		return nil
-	}
-	after, err := do(a, list)
-	if err != nil { // the change itself has succeeded
-		fmt.Fprintf(a.stderr, "cannot list the app passwords that have ended: %v\n", err)
-		return nil
-	}
-	if len(auth.SelfServiceNames(after)) == 0 {
-		a.tellRevoked(user, names)
-	}
-	return nil
-}
-
-// tellRevoked names the app passwords that a new password ends, if there are any.
-func (a *app) tellRevoked(user string, names []string) {
-	if len(names) > 0 {
-		quoted := strings.Join(mapped(names, strconv.Quote), ", ")
-		fmt.Fprintf(a.stderr, "the new password of %s ends these app passwords: %s\n", user, quoted)
 	}
 }

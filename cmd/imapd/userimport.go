@@ -5,7 +5,9 @@ import (
 	"fmt"
 	"io"
 	"iter"
+	"maps"
 	"runtime/debug"
+	"slices"
 	"strings"
 
 	"github.com/spf13/cobra"
@@ -44,7 +46,8 @@ mailboxes, admin and disabled, in any order; only the name is required. Headings
 languages, and those of Google, Microsoft 365 and Postfixadmin, are known too.
 
 Password hashes are kept until the next login, which replaces them by new ones.
-docs/guides/import.md#import-users lists the schemes.
+docs/guides/import.md#import-users lists the schemes. NULL and \N count as empty cells. An import
+can lock users, but only "imapd user enable" lifts a lock.
 
 All lines are checked first. If one is invalid, its number is printed and nothing is changed.
 FILE can be up to 64 MiB, with up to 1,000,000 users.
@@ -78,7 +81,7 @@ Exit codes: 0 all users were imported; 1 failure; 2 wrong usage.`,
 		`users who exist already: "fail" changes nothing, "skip" leaves them, "update" changes them as listed`)
 	cmd.Flags().StringVar(&f.o.Scheme, "scheme", "",
 		"`scheme` of hashes that do not name theirs, such as SHA256 (Dovecot's default_pass_scheme)")
-	cmd.Flags().BoolVar(&f.o.Literal, "literal", false, `take the column "password" as plain text, even if it looks like a hash`)
+	cmd.Flags().BoolVar(&f.o.Literal, "literal", false, `take the column "password" as plain text, even if it looks like a hash, a lock or NULL`)
 	cmd.Flags().BoolVar(&f.dry, "dry-run", false, "check the file and the users, and change nothing")
 	return cmd
 }
@@ -150,14 +153,15 @@ func batches(list []userlist.Entry) iter.Seq[[]auth.ListedUser] {
 }
 
 // checkUsers checks all users against the store and against each other. It returns how often each
-// action would occur, and names the app passwords that would end.
+// action would occur, and prints what else would follow.
 func (a *app) checkUsers(list *userlist.List, existing auth.Existing) (map[auth.Action]int, error) {
 	const most = 20
 	actions, lineOf := map[auth.Action]int{}, map[string]int{}
 	var faults []error // the first ones
 	faulty := 0
 	exist := false
-	var revoking []auth.Listing
+	var notable []auth.Listing     // with app passwords that end, or a lock that stays
+	overridden := map[string]int{} // the number of users, by their login source
 	i := 0
 	for batch := range batches(list.Users) {
 		listings, err := do(a, admin.ImportUsers{Users: batch, Existing: existing, Typed: list.Typed, Dry: true})
@@ -181,15 +185,16 @@ func (a *app) checkUsers(list *userlist.List, existing auth.Existing) (map[auth.
 				exist = exist || l.Exists && existing == auth.FailExisting
 			}
 			actions[l.Action]++
-			if len(l.Revoked) > 0 {
-				revoking = append(revoking, l)
+			if len(l.Revoked) > 0 || l.StaysLocked {
+				notable = append(notable, l)
+			}
+			if l.Source != "" {
+				overridden[l.Source]++
 			}
 		}
 	}
 	if len(faults) == 0 {
-		for _, l := range revoking {
-			a.tellRevoked(l.Names[0], l.Revoked)
-		}
+		a.tellConsequences(notable, overridden)
 		return actions, nil
 	}
 	if n := faulty - most; n > 0 {
@@ -201,18 +206,38 @@ func (a *app) checkUsers(list *userlist.List, existing auth.Existing) (map[auth.
 	return nil, fmt.Errorf("nothing was changed:\n%w", errors.Join(faults...))
 }
 
+// tellConsequences prints the effects of an import that its list does not show.
+func (a *app) tellConsequences(notable []auth.Listing, overridden map[string]int) {
+	for _, l := range notable {
+		a.tellRevoked(l.Names[0], l.Revoked)
+		if l.StaysLocked {
+			a.warnOfLock(l.Names[0])
+		}
+	}
+	for _, source := range slices.Sorted(maps.Keys(overridden)) {
+		const format = "the list gives %s a first password in the store: if the login source %s has them, it no longer affects their logins"
+		a.warn(fmt.Sprintf(format, display.Count(overridden[source], "user"), source))
+	}
+}
+
 // sumUp prints the result of an import.
 func (a *app) sumUp(list []userlist.Entry, actions map[auth.Action]int, suffix string) {
-	without := 0
+	without, locked := 0, 0
 	for _, u := range list {
 		if u.Secret == (auth.Secret{}) {
 			without++
+		}
+		if u.Secret.Locked() {
+			locked++
 		}
 	}
 	text := fmt.Sprintf("%s: %d added, %d updated, %d skipped",
 		display.Count(len(list), "user"), actions[auth.Added], actions[auth.Updated], actions[auth.Skipped])
 	if without > 0 {
 		text += fmt.Sprintf(", %d listed without a password", without)
+	}
+	if locked > 0 {
+		text += fmt.Sprintf(", %d listed as locked", locked)
 	}
 	fmt.Fprintln(a.stdout, text+suffix)
 }

@@ -174,11 +174,13 @@ func (a *app) kickCommand() *cobra.Command {
 		Short: "Disconnect clients on all nodes",
 		Long: `Disconnect clients on all nodes of the cluster. This ends the connections of a user, those from an
 address or network, or the one with the given SESSION in the output of "imapd who". The clients may
-log in again. To prevent this, use "imapd user disable", or "imapd user passwd" if somebody else
+log in again. To prevent this, use "imapd user lock", or "imapd user passwd" if somebody else
 knows the password: both end the connections too.
 
 With a USER, the user's logins to the console end too. The nodes also forget the user's cached
-passwords, so the next login is checked against the store or the source.
+passwords, so the next login is checked against the store or the source. The command names
+the access that it leaves: app passwords, and clients that have logged in to a backend with another
+spelling of the name.
 
 Exit codes: 0 all nodes have answered; 1 a node did not answer, so connections may remain there, or
 there is no such user, or the command failed; 2 wrong usage.`,
@@ -207,6 +209,9 @@ there is no such user, or the command failed; 2 wrong usage.`,
 			}
 			if ended.Connections == 0 && len(ended.Unanswered) == 0 {
 				a.warn(`no connection matched, so none was ended; "imapd who" shows the names and addresses in use`)
+			}
+			if which.User != "" {
+				a.warnOfRemainingAccess(which.User)
 			}
 			if a.json {
 				err = printJSON(a.stdout, ended)

@@ -138,7 +138,7 @@ func testUsers(t *testing.T, c *Service) {
 	wantKind(t, err, mailbox.AlreadyExists)
 	_, err = Do(ctx, c, NewUser{Name: ""})
 	wantKind(t, err, mailbox.Cannot)
-	for _, err := range []error{change(ctx, c, SetPassword{"a/b%2F?#", "y"}), change(ctx, c, SetDisabled{"a/b%2F?#", true}), change(ctx, c, SetAliases{u.Name, []string{"b"}})} {
+	for _, err := range []error{change(ctx, c, SetPassword{User: "a/b%2F?#", Password: "y"}), change(ctx, c, SetDisabled{"a/b%2F?#", true}), change(ctx, c, SetAliases{u.Name, []string{"b"}})} {
 		if err != nil {
 			t.Error(err)
 		}
@@ -150,7 +150,7 @@ func testUsers(t *testing.T, c *Service) {
 	if err := change(ctx, c, SetDisabled{"b", false}); err != nil {
 		t.Error(err)
 	}
-	wantKind(t, change(ctx, c, SetPassword{"nobody", "y"}), mailbox.NonExistent)
+	wantKind(t, change(ctx, c, SetPassword{User: "nobody", Password: "y"}), mailbox.NonExistent)
 	wantKind(t, change(ctx, c, RemoveUser{"b"}), mailbox.NonExistent)
 	if _, err := Do(ctx, c, NewUser{Name: "gone"}); err != nil {
 		t.Error(err)

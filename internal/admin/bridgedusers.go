@@ -90,11 +90,11 @@ func (s *Service) refuseNewName(from, to string) error {
 	return s.refuseBridged("rename user", "opens the mailbox of the name: add a new user with new app passwords instead", from, to)
 }
 
-// userWithMail is like user, for operations on the mail in the store.
+// userWithMail is like userByName, for operations on the mail in the store.
 func (s *Service) userWithMail(ctx context.Context, name string) (mailbox.User, error) {
 	err := s.refuseBridged("find the user's mail", "has the mail and the quota", name)
 	if err != nil {
 		return mailbox.User{}, err
 	}
-	return s.user(ctx, name)
+	return s.userByName(ctx, name)
 }

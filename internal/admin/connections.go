@@ -20,6 +20,9 @@ type Connections interface {
 	// Connections reports the selected connections in any order. Only connections with a login are
 	// included.
 	Connections(ctx context.Context, which Selection, report func(Connection)) (unanswered []string, err error)
+	// OtherNames returns the name of each connected client for which a backend may open the user's account,
+	// although the client has logged in with another name.
+	OtherNames(ctx context.Context, user string) ([]string, error)
 	// Disconnect ends the selected connections.
 	Disconnect(ctx context.Context, which Selection) (Ended, error)
 	// LoggedOut counts the connections that ended because of the latest change to a user, such as a

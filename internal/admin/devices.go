@@ -4,6 +4,7 @@ import (
 	"context"
 
 	"github.com/starling-mail/starling/internal/events/push"
+	"github.com/starling-mail/starling/mailbox"
 )
 
 // ListDevices returns the devices that get notices of a user's mail, without their secrets.
@@ -19,6 +20,15 @@ func (o ListDevices) do(ctx context.Context, s *Service) ([]push.Device, error) 
 	return s.Push.List(ctx, u)
 }
 
+// deviceOwner finds the user whose devices an operation changes. It rejects an alias in the store.
+func (s *Service) deviceOwner(ctx context.Context, name string) (mailbox.User, error) {
+	u, err := s.Push.User(ctx, name)
+	if err != nil || u.OnUpstream() {
+		return u, err
+	}
+	return s.userByName(ctx, name)
+}
+
 // AddDevice adds a device for ntfy or Gotify, and returns it without its secrets.
 type AddDevice struct {
 	User   string      `json:"-"`
@@ -26,7 +36,7 @@ type AddDevice struct {
 }
 
 func (o AddDevice) do(ctx context.Context, s *Service) (push.Device, error) {
-	u, err := s.Push.User(ctx, o.User)
+	u, err := s.deviceOwner(ctx, o.User)
 	if err != nil {
 		return push.Device{}, err
 	}
@@ -43,7 +53,7 @@ type RemoveDevice struct {
 }
 
 func (o RemoveDevice) do(ctx context.Context, s *Service) (None, error) {
-	u, err := s.Push.User(ctx, o.User)
+	u, err := s.deviceOwner(ctx, o.User)
 	if err != nil {
 		return None{}, err
 	}
@@ -54,7 +64,7 @@ func (o RemoveDevice) do(ctx context.Context, s *Service) (None, error) {
 type TestDevice RemoveDevice
 
 func (o TestDevice) do(ctx context.Context, s *Service) (None, error) {
-	u, err := s.Push.User(ctx, o.User)
+	u, err := s.deviceOwner(ctx, o.User)
 	if err != nil {
 		return None{}, err
 	}
@@ -67,7 +77,7 @@ type ResumeDevices struct {
 }
 
 func (o ResumeDevices) do(ctx context.Context, s *Service) (None, error) {
-	u, err := s.Push.User(ctx, o.User)
+	u, err := s.deviceOwner(ctx, o.User)
 	if err != nil {
 		return None{}, err
 	}

@@ -51,7 +51,10 @@ type ListMailboxes struct {
 }
 
 func (o ListMailboxes) do(ctx context.Context, s *Service) ([]string, error) {
-	u, err := s.userWithMail(ctx, o.User)
+	if err := s.refuseBridged("find the user's mail", "has the mail", o.User); err != nil {
+		return nil, err
+	}
+	u, err := s.user(ctx, o.User)
 	if err != nil {
 		return nil, err
 	}

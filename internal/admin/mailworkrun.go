@@ -46,6 +46,11 @@ func (w MailWork) each(ctx context.Context, s *Service, report func(MailReport))
 	if err := s.refuseBridged("find the user's mail", "has the mail", w.User); err != nil {
 		return err
 	}
+	if w.User != "" && w.Do != MailSearch {
+		if _, err := s.userByName(ctx, w.User); err != nil {
+			return err
+		}
+	}
 	users, err := s.users(ctx, listOfName(w.User))
 	if err != nil {
 		return err

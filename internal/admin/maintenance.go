@@ -86,7 +86,7 @@ type MoveAccount struct {
 }
 
 func (o MoveAccount) each(ctx context.Context, s *Service, report func(mailstore.MoveReport)) error {
-	u, err := s.user(ctx, o.User)
+	u, err := s.userByName(ctx, o.User)
 	if err != nil {
 		return err
 	}

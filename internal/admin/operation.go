@@ -20,8 +20,8 @@ import (
 )
 
 // An Operation is one command of an administrator: a request whose answer has the type Out. Each
-// one has a row in the table operations. Names of users in a request may be aliases and need not be
-// normalised, unless stated otherwise.
+// one has a row in the table operations. Names of users in a request need not be normalised. They may
+// be aliases, except in operations that change the account or export its mail.
 type Operation[Out any] interface {
 	do(ctx context.Context, s *Service) (Out, error)
 }

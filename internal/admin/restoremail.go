@@ -9,6 +9,7 @@ import (
 
 	"github.com/emersion/go-imap/v2"
 
+	"github.com/starling-mail/starling/internal/auth"
 	"github.com/starling-mail/starling/internal/format/uidset"
 	"github.com/starling-mail/starling/internal/mailstore"
 	"github.com/starling-mail/starling/mailbox"
@@ -25,6 +26,11 @@ func (s *Service) restoreFromBackup(ctx context.Context, w MailWork, report func
 		return err
 	}
 	defer func() { err = errors.Join(err, backup.Close()) }()
+	if w.User != "" {
+		if _, err := auth.FindByName(ctx, backup, s.Names, w.User); err != nil {
+			return err
+		}
+	}
 	find := w
 	find.Do = MailSearch
 	find.Backup = ""

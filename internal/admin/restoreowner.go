@@ -3,6 +3,7 @@ package admin
 import (
 	"context"
 
+	"github.com/starling-mail/starling/internal/auth"
 	"github.com/starling-mail/starling/internal/mailstore"
 	"github.com/starling-mail/starling/mailbox"
 )
@@ -38,7 +39,10 @@ func (r *restorer) successor(ctx context.Context, old mailbox.User) (mailbox.Use
 		const text = `the user was removed, or is only in this copy: use "imapd user restore --from"`
 		return mailbox.User{}, &mailbox.Error{Kind: mailbox.NonExistent, Op: op, Text: text}
 	}
-	samePassword := old.Password != "" && named.Password == old.Password // hashes are salted, so it was copied
+	if named.Name != old.Name {
+		return mailbox.User{}, auth.AliasError(old.Name, named.Name)
+	}
+	samePassword := old.HasPassword() && named.Hash() == old.Hash() // hashes are salted, so it was copied
 	if r.work.ByName || samePassword || isRestoredFrom(ctx, r.to, named, r.from, old) {
 		return named, nil
 	}

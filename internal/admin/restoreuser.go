@@ -62,6 +62,10 @@ func (o RestoreUserFrom) do(ctx context.Context, s *Service) (_ User, err error)
 	if err != nil {
 		return User{}, err
 	}
+	if old.Name != name {
+		text := "in this backup, " + name + " is an alias of " + old.Name + ", but an earlier one may have a user of this name"
+		return User{}, &mailbox.Error{Kind: mailbox.Cannot, Op: opRestoreUser, Text: text}
+	}
 	r := userRestorer{from: backup, to: s.Store, old: old, boxes: make(map[mailbox.ID]mailbox.ID)}
 	if err := r.begin(ctx, newName, o.Folder); err != nil {
 		return User{}, err

@@ -104,7 +104,7 @@ func (o ChangeRights) do(ctx context.Context, s *Service) (None, error) {
 }
 
 func (s *Service) changeRights(ctx context.Context, user string, c RightsChange) error {
-	owner, err := s.user(ctx, user)
+	owner, err := s.userByName(ctx, user)
 	if err != nil {
 		return err
 	}
@@ -397,7 +397,7 @@ type AnswerOffer struct {
 }
 
 func (a AnswerOffer) do(ctx context.Context, s *Service) (None, error) {
-	u, err := s.user(ctx, a.User)
+	u, err := s.userByName(ctx, a.User)
 	if err != nil {
 		return None{}, err
 	}
@@ -447,7 +447,11 @@ func (o PrivateSeen) command() string {
 }
 
 func (o PrivateSeen) do(ctx context.Context, s *Service) (IsPrivate, error) {
-	owner, err := s.user(ctx, o.User)
+	find := s.userByName
+	if o.Private == nil {
+		find = s.user
+	}
+	owner, err := find(ctx, o.User)
 	if err != nil {
 		return IsPrivate{}, err
 	}

@@ -34,8 +34,33 @@ func (a *Authenticator) verifyAppPassword(ctx context.Context, r request) (u mai
 	if err != nil || !issued {
 		return mailbox.User{}, "", false, nil // the caller looks for the user again, and reports the error
 	}
+	reason, err = a.checkSourceHash(ctx, u, p)
+	if err != nil {
+		return mailbox.User{}, reason, true, err
+	}
 	u, reason, err = a.useAppPassword(ctx, r, u, p)
 	return u, reason, true, err
+}
+
+// errAppPasswordEnded has a text for the client, because a source that only renews a hash causes it too.
+var errAppPasswordEnded = &RefusedError{Err: ErrCredentials, Code: "AUTHENTICATIONFAILED",
+	Text: "this app password has ended, because the account's password has changed: revoke it, and create a new one"}
+
+// checkSourceHash returns an error if an app password has ended with the user's password in a source.
+func (a *Authenticator) checkSourceHash(ctx context.Context, u mailbox.User, p mailbox.AppPassword) (reason string, err error) {
+	if p.SourceHash == "" || u.Disabled || u.Locked() { // useAppPassword has a better answer for those
+		return "", nil
+	}
+	state, err := a.o.Hasher.CompareSource(ctx, a.o.Sources, u.Name, p.SourceHash)
+	switch {
+	case err != nil:
+		return "", err
+	case state == SourceLacksUser:
+		return "unknown-user", ErrCredentials
+	case state == SourceChanged:
+		return "app-password-ended", errAppPasswordEnded
+	}
+	return "", nil
 }
 
 // hasAppPassword asks only the store, and no source of users.

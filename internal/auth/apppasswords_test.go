@@ -28,7 +28,7 @@ func TestAppPasswords(t *testing.T) {
 	})
 	add := func(p mailbox.AppPassword) string {
 		t.Helper()
-		password, err := s.AddAppPassword(t.Context(), "al", p)
+		password, err := s.AddAppPassword(t.Context(), "alice", p)
 		if err != nil || !regexp.MustCompile(`^[a-z2-7]{4}( [a-z2-7]{4}){4}$`).MatchString(password) {
 			t.Fatalf("%q, %v", password, err)
 		}

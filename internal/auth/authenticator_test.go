@@ -270,7 +270,7 @@ func TestChangedCredentialsAreForgotten(t *testing.T) {
 	if _, err := s.Login(t.Context(), testRemote, "al", "secret"); err != nil {
 		t.Fatal(err)
 	}
-	if err := s.SetPassword(t.Context(), "al", "new"); err != nil {
+	if err := s.SetPassword(t.Context(), "alice", "new"); err != nil {
 		t.Fatal(err)
 	}
 	s.OnEvents([]mailbox.Event{

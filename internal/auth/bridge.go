@@ -36,7 +36,7 @@ func NewBridgedPassword() (password, hash string) {
 // OnlyBridged reports whether a user of the store has passwords, and all are for a backend.
 func OnlyBridged(u mailbox.User) bool {
 	isLocal := func(p mailbox.AppPassword) bool { return !strings.HasPrefix(p.Hash, bridgedMark) }
-	return u.Password == "" && len(u.AppPasswords) > 0 && !slices.ContainsFunc(u.AppPasswords, isLocal)
+	return !u.HasPassword() && len(u.AppPasswords) > 0 && !slices.ContainsFunc(u.AppPasswords, isLocal)
 }
 
 // errNoBridge refuses the right app password of a user who is no longer bridged. It is temporary,

@@ -99,7 +99,7 @@ func TestSetHash(t *testing.T) {
 		t.Fatal(err)
 	}
 	for hash, password := range map[string]string{"$1$zgA/fL6P$SGZiVwb5GtUZYsE6VW0dE1": "secret1", "{ARGON2ID}" + own: "other"} {
-		if err := s.SetHash(t.Context(), "al", hash); err != nil {
+		if err := s.SetHash(t.Context(), "alice", hash); err != nil {
 			t.Error(err)
 		}
 		s.ForgetAll()
@@ -111,7 +111,7 @@ func TestSetHash(t *testing.T) {
 		t.Errorf("a hash like new ones is stored as %s", stored.Password)
 	}
 	for _, hash := range []string{"secret", "{PLAIN}secret", "{NTLM}00", ""} {
-		if err := s.SetHash(t.Context(), "al", hash); mailbox.KindOf(err) != mailbox.Cannot {
+		if err := s.SetHash(t.Context(), "alice", hash); mailbox.KindOf(err) != mailbox.Cannot {
 			t.Errorf("%q: %v", hash, err)
 		}
 	}

@@ -35,10 +35,19 @@ func (s Secret) Scheme() string {
 	return scheme
 }
 
-// Lock returns the secret of a user who cannot log in until an administrator enables the user, or
-// sets a password.
+// Lock returns the secret of a user who cannot log in until an administrator enables the user.
 func (s Secret) Lock() Secret {
 	return Secret{Hash: mailbox.LockMark + strings.TrimPrefix(s.Hash, mailbox.LockMark), LockedPassword: s.plainText()}
+}
+
+// Locked reports whether s is a result of Lock.
+func (s Secret) Locked() bool {
+	return strings.HasPrefix(s.Hash, mailbox.LockMark) || s.LockedPassword != ""
+}
+
+// Unlock reverts Lock.
+func (s Secret) Unlock() Secret {
+	return Secret{Password: s.plainText(), Hash: strings.TrimPrefix(s.Hash, mailbox.LockMark)}
 }
 
 // plainText returns the password if it still has to be hashed, and otherwise "".

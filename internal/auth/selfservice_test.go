@@ -13,10 +13,10 @@ func TestSelfServiceAppPasswordsEndWithThePassword(t *testing.T) {
 		other    = "{PLAIN-MD5}795f3202b17cb6bc3d4b771d8c6c9eaf"
 	)
 	password := func(text string) func(*testServer) error {
-		return func(s *testServer) error { return s.SetPassword(t.Context(), "al", text) }
+		return func(s *testServer) error { return s.SetPassword(t.Context(), "alice", text) }
 	}
 	hash := func(text string) func(*testServer) error {
-		return func(s *testServer) error { return s.SetHash(t.Context(), "al", text) }
+		return func(s *testServer) error { return s.SetHash(t.Context(), "alice", text) }
 	}
 	list := func(secret Secret, revoked ...string) func(*testServer) error {
 		return func(s *testServer) error {
@@ -42,8 +42,9 @@ func TestSelfServiceAppPasswordsEndWithThePassword(t *testing.T) {
 		{"same hash, locked", hash("!" + imported), false},
 		{"import of the same password", list(Secret{Password: "secret"}), false},
 		{"import of the same hash", list(Secret{Hash: imported}), false},
+		{"import of a bare lock", list(Secret{}.Lock()), false},
 		{"import without a password", list(Secret{}), false},
-		{"no password", func(s *testServer) error { return s.RemovePassword(t.Context(), "al") }, false},
+		{"no password", func(s *testServer) error { return s.RemovePassword(t.Context(), "alice") }, false},
 		{"login", func(s *testServer) error { return s.login(t, "secret") }, false},
 	}
 	for _, c := range changes {
@@ -55,7 +56,7 @@ func TestSelfServiceAppPasswordsEndWithThePassword(t *testing.T) {
 					t.Fatalf("%s: %v", c.name, err)
 				}
 			}
-			must(s.SetHash(t.Context(), "al", imported))
+			must(s.SetHash(t.Context(), "alice", imported))
 			if loggedIn {
 				must(s.login(t, "secret"))
 			}
@@ -63,7 +64,7 @@ func TestSelfServiceAppPasswordsEndWithThePassword(t *testing.T) {
 				t.Fatalf("after a login: %t, hash replaced: %t", loggedIn, replaced)
 			}
 			for _, p := range []mailbox.AppPassword{{Name: "Printer"}, {Name: "Phone", SelfService: true}} {
-				_, err := s.AddAppPassword(t.Context(), "al", p)
+				_, err := s.AddAppPassword(t.Context(), "alice", p)
 				must(err)
 			}
 			must(c.change(s))

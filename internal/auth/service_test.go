@@ -2,6 +2,7 @@ package auth
 
 import (
 	"errors"
+	"reflect"
 	"slices"
 	"strings"
 	"sync"
@@ -49,7 +50,7 @@ func TestAdministration(t *testing.T) {
 			t.Fatal(err)
 		}
 	}
-	must(s.SetPassword(ctx, "al", "new")) // by alias
+	must(s.SetPassword(ctx, "alice", "new"))
 	must(s.login(t, "new"))
 	if err := s.SetPassword(ctx, "alice", ""); mailbox.KindOf(err) != mailbox.Cannot {
 		t.Errorf("empty password: %v", err)
@@ -119,5 +120,34 @@ func TestChangesAreNotLost(t *testing.T) {
 	u := s.store.users["alice@example.org"]
 	if !u.Disabled || !slices.Equal(u.Aliases, []string{"x@example.org"}) {
 		t.Errorf("%+v", u)
+	}
+}
+
+// TestChangesRejectAlias: the error names the alias's user, who stays as before.
+func TestChangesRejectAlias(t *testing.T) {
+	s, ctx := newTestServer(t, nil), t.Context()
+	_, err := s.AddAppPassword(ctx, "alice", mailbox.AppPassword{Name: "Phone"})
+	if err != nil {
+		t.Fatal(err)
+	}
+	before := s.store.users[s.alice.Name]
+	_, addErr := s.AddAppPassword(ctx, "al", mailbox.AppPassword{Name: "Tablet"})
+	for name, err := range map[string]error{
+		"AddAppPassword":    addErr,
+		"RevokeAppPassword": s.RevokeAppPassword(ctx, "al", "Phone"),
+		"SetPassword":       s.SetPassword(ctx, "al", "new"),
+		"SetHash":           s.SetHash(ctx, "al", "{PLAIN-MD5}5ebe2294ecd0e0f08eab7690d2a6ee69"),
+		"RemovePassword":    s.RemovePassword(ctx, "al"),
+		"SetAliases":        s.SetAliases(ctx, "al", nil),
+		"Lock":              s.Lock(ctx, "al"),
+		"Disable":           s.Disable(ctx, "al"),
+		"Enable":            s.Enable(ctx, "al"),
+	} {
+		if mailbox.KindOf(err) != mailbox.Cannot || !strings.Contains(err.Error(), s.alice.Name) {
+			t.Errorf("%s: %v", name, err)
+		}
+	}
+	if after := s.store.users[s.alice.Name]; !reflect.DeepEqual(after, before) {
+		t.Errorf("the user has changed to %+v", after)
 	}
 }

@@ -18,6 +18,7 @@ type Sources interface {
 	// user, the error is of kind NonExistent. If a source forbids all logins of the user, Disabled is
 	// set in the result. If it allows them from some networks only, From has these networks.
 	Directory
+	PasswordSources
 
 	// Verify asks the sources for the user with this normalised name, who has no password in the
 	// store and perhaps no account. If the password is right, Verify returns the user's record in

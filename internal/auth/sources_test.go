@@ -21,6 +21,15 @@ type fakeSources struct {
 	err   error
 	user  mailbox.User
 	asked []string
+
+	password, remembered SourcePassword
+}
+
+func (f *fakeSources) PasswordOf(_ context.Context, _ string, fresh bool) (SourcePassword, error) {
+	if fresh {
+		return f.password, f.err
+	}
+	return f.remembered, f.err
 }
 
 func (f *fakeSources) Verify(_ context.Context, remote netip.Addr, name, password string) (mailbox.User, error) {

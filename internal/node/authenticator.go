@@ -67,6 +67,7 @@ func (n *Node) forgetLogins(user string) {
 	n.auth.ForgetUser(user)
 	if n.sources != nil {
 		n.sources.Forget(user)
+		n.sources.ForgetProbes(user)
 	}
 }
 

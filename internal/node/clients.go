@@ -3,6 +3,7 @@ package node
 import (
 	"context"
 	"net/netip"
+	"slices"
 	"time"
 
 	"github.com/starling-mail/starling/imapserver"
@@ -34,7 +35,12 @@ func (s *Server) answerHere(ctx context.Context, r connections.Request) (connect
 	which := imapserver.Selection{User: r.Which.User, Address: network, LoginID: r.Which.LoginID}
 	switch r.Action {
 	case connections.ListConnections:
-		return s.clients.List(which, r.After), nil
+		reply := s.clients.List(which, r.After)
+		if r.OtherNamesOf != "" {
+			unrelated := func(c admin.Connection) bool { return !s.proxy.MayBeSameAccount(r.OtherNamesOf, c.User) }
+			reply.Connections = slices.DeleteFunc(reply.Connections, unrelated)
+		}
+		return reply, nil
 	case connections.EndConnections:
 		if r.Planned {
 			s.logOutMoved(which.User)
@@ -99,6 +105,22 @@ type adminClients struct {
 	*connections.Cluster
 	*connections.Reporter
 	server *Server
+}
+
+// OtherNames implements admin.Connections.
+func (c adminClients) OtherNames(ctx context.Context, user string) (names []string, err error) {
+	if !c.server.onUpstream(user) {
+		return nil, nil
+	}
+	request := connections.Request{Action: connections.ListConnections, OtherNamesOf: user}
+	_, err = c.Each(ctx, request, func(_ string, r connections.Reply) {
+		for _, connection := range r.Connections {
+			if c.server.proxy.MayBeSameAccount(user, connection.User) { // a node may have ignored the filter
+				names = append(names, connection.User)
+			}
+		}
+	})
+	return names, err
 }
 
 // newAdminClients returns admin.Service.Clients. director may be nil.

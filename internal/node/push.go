@@ -32,6 +32,7 @@ func (n *storeStage) newPush(c *config.Config) *push.Service {
 		Entries:          entries,
 		User:             n.findUser,
 		Access:           n.sourceAccess,
+		CompareSource:    n.compareSource,
 		CanWatch:         n.canWatch,
 		Watch:            n.watchNow,
 		Folder:           n.upstreamMailbox,
@@ -76,6 +77,14 @@ func (n *storeStage) sourceAccess(ctx context.Context, user string) (err error) 
 		return &mailbox.Error{Kind: mailbox.NoPerm, Op: "check user", Err: err}
 	}
 	return err
+}
+
+// compareSource implements push.Options.CompareSource.
+func (n *storeStage) compareSource(ctx context.Context, user, hash string) (auth.SourceState, error) {
+	if n.sources == nil {
+		return auth.SourceLacksUser, nil
+	}
+	return n.hasher.CompareSource(ctx, n.sources, user, hash)
 }
 
 // lookupAccess asks the lookup of a user's backend.

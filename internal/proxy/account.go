@@ -218,3 +218,23 @@ func (p *Proxy) DiffersOnlyInDomain(name, other string) bool {
 	otherLocal, _, _ := strings.Cut(other, "@")
 	return local == otherLocal && p.UpstreamOf(name) == p.UpstreamOf(other)
 }
+
+// MayBeSameAccount reports whether a backend may open one account for two different normalised names,
+// such as ann@example.org, ann and ann*master. Names with different domains count as different users.
+func (p *Proxy) MayBeSameAccount(name, other string) bool {
+	local, domain, onBackend := p.splitOwner(name)
+	otherLocal, otherDomain, otherOnBackend := p.splitOwner(other)
+	domainsAgree := domain == otherDomain || domain == "" || otherDomain == ""
+	return name != other && onBackend && otherOnBackend && local == otherLocal && domainsAgree
+}
+
+// splitOwner returns the parts of a name without its master user, and whether a backend serves the name.
+func (p *Proxy) splitOwner(name string) (local, domain string, onBackend bool) {
+	u := p.UpstreamOf(name)
+	if u == nil {
+		return "", "", false
+	}
+	owner, _ := cutMaster(u, name)
+	local, domain, _ = strings.Cut(owner, "@")
+	return local, domain, true
+}

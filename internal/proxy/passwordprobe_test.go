@@ -38,7 +38,7 @@ func TestPasswordProbes(t *testing.T) {
 			return "NO [AUTHENTICATIONFAILED] no"
 		})
 		keys := "address = '" + server + "'\ntls = 'none'\nforward_address = true\nkeep_separator = true\nmode = '" + mode + "'"
-		p := start(t, keys, passwdFile(t, "ada:{PLAIN}secret | proxy=y\nbob: | nopassword\n"))
+		p := start(t, keys, passwdFile(t, "ada:{PLAIN}secret | proxy=y\nbob: | nopassword\nguest: | nopassword\ncarl: | nopassword\n"))
 		for _, step := range []struct {
 			user   string
 			want   error
@@ -47,7 +47,7 @@ func TestPasswordProbes(t *testing.T) {
 			{"ada", nil, 0},
 			{"guest", passwordprobe.ErrUnchecked, 2},
 			{"bob", nil, 4},
-			{"unlisted", nil, 4},
+			{"carl", nil, 4},
 		} {
 			u, err := p.logIn(netip.MustParseAddr("203.0.113.7"), step.user, "secret")
 			if err == nil {
@@ -84,6 +84,33 @@ func TestLoginsAtTrustingServer(t *testing.T) {
 		_, err := p.auth.LoginAs(t.Context(), client, c.login)
 		if !errors.Is(err, c.want) {
 			t.Errorf("%s: %v, want %v", name, err, c.want)
+		}
+	}
+}
+
+// TestProbeOfUnlistedUser: the server accepts any password, but only for its real user ada.
+func TestProbeOfUnlistedUser(t *testing.T) {
+	server := scriptedIMAPWith(t, "IMAP4rev1", func(command string) string {
+		if strings.HasPrefix(command, "LOGIN") && !strings.Contains(command, "ada@") {
+			return "NO [AUTHENTICATIONFAILED] no"
+		}
+		return ""
+	})
+	for _, c := range []struct {
+		lookup, user string
+		want         error
+	}{
+		{"bob:{PLAIN}secret | proxy=y\n", "ada", passwordprobe.ErrUnchecked},
+		{"bob: | proxy=y\n", "ada", nil},                                // the lookup has never checked a password
+		{"bob:{PLAIN}secret | proxy=y\n", "ada@example.org*admin", nil}, // a probe could lock the master user
+	} {
+		p := start(t, "address = '"+server+"'\ntls = 'none'", passwdFile(t, c.lookup))
+		u, err := p.logIn(client, c.user, "any")
+		if err == nil {
+			p.endLogin(u)
+		}
+		if !errors.Is(err, c.want) {
+			t.Errorf("%+v: %v", c, err)
 		}
 	}
 }

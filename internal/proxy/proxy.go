@@ -112,8 +112,32 @@ func (p *Proxy) UpstreamOf(name string) *config.Upstream {
 	if u := cmp.Or(upstreamNamed(c, place.Upstream()), p.movedTo(c, name)); u != nil {
 		return u
 	}
+	if u := p.upstreamOfMasterLogin(c, name); u != nil {
+		return u
+	}
 	if i := c.Upstream(name); i >= 0 {
 		return &c.Upstreams[i]
+	}
+	return nil
+}
+
+// upstreamOfMasterLogin returns the backend of bob@example.org for a name such as bob@example.org*admin,
+// if that backend has identities. Otherwise it returns nil.
+func (p *Proxy) upstreamOfMasterLogin(c *config.Config, name string) *config.Upstream {
+	for i := range c.Upstreams {
+		u := &c.Upstreams[i]
+		if !u.Identities {
+			continue
+		}
+		owner, master := cutMaster(u, name)
+		inAddress := strings.Contains(master, "@") && !strings.Contains(owner, "@") // as in a*b@example.org
+		if master == "" || inAddress {
+			continue
+		}
+		ownersUpstream := p.UpstreamOf(owner)
+		if ownersUpstream != nil && ownersUpstream.Name == u.Name {
+			return ownersUpstream
+		}
 	}
 	return nil
 }

@@ -95,7 +95,7 @@ func testTrustSnippet(t *testing.T, snippet string) {
 // Dovecot has the plugin acl.
 func testMasterSnippet(t *testing.T, snippet string) {
 	dir := e2e.PublicFolder(t)
-	masters := e2e.WriteFile(t, dir, "masters", "starling:{PLAIN}other secret\n")
+	masters := e2e.WriteFile(t, dir, "masters", "starling:{PLAIN}other secret::::::userdb_acl_user=%{login_user}\n")
 	e2e.Must(t, os.Chmod(masters, 0o644))
 	d := e2e.StartDovecot(t, dovecot.Config{ACL: true, Extra: strings.Replace(snippet, "/etc/dovecot/masters", masters, 1)}, "ada")
 	_, err := d.Doveadm(t.Context(), e2e.Mail("hello"), "save", "-u", "ada")

@@ -44,6 +44,8 @@ type Request struct {
 	After   uint64          `json:"after,omitempty"`   // number of the last connection on the previous page
 	Release int             `json:"release,omitempty"` // for ReleaseClients; 0 only asks for the load
 	Node    string          `json:"node,omitempty"`    // that asks, for CountDatagrams
+	// OtherNamesOf lets ListConnections leave out the clients that admin.Connections.OtherNames does not need.
+	OtherNamesOf string `json:"other_names_of,omitempty"`
 	// Questions are for ListSuccesses and ListRecipients. Within limits the age of the recipients; 0: no limit.
 	Questions []health.Question `json:"questions,omitempty"`
 	Within    time.Duration     `json:"within,omitempty"`

@@ -1,6 +1,7 @@
 package console
 
 import (
+	"errors"
 	"net/http"
 	"net/url"
 	"slices"
@@ -22,6 +23,9 @@ type accountPage struct {
 	NoAdmin     string // see whyNoAdmin
 	Offers      []admin.Offer
 	Push        *deviceList
+
+	NoAppPasswords string // why the user cannot create any
+	SourceVisible  bool   // Starling sees a new password in the user's login source
 }
 
 func (v *visit) account() error {
@@ -32,7 +36,11 @@ func (v *visit) account() error {
 		NoAdmin:     v.whyNoAdmin(),
 		Offers:      v.o.Admin.CurrentOffers(v.user),
 	}
-	var err error
+	source, err := v.sourcePassword(false)
+	page.SourceVisible = source.Digest != ""
+	if errors.Is(err, errNoLookup) {
+		page.NoAppPasswords = noLookupText
+	}
 	if page.Quota, err = do(v, admin.GetQuota{User: v.user.Name}); err != nil {
 		return err
 	}
@@ -82,7 +90,7 @@ func (v *visit) changePassword() error {
 	return nil
 }
 
-// setPassword sets a user's password, and returns a note on the app passwords that have ended, or "".
+// setPassword sets a user's password, and returns a note on what follows from that, or "".
 func (v *visit) setPassword(user, password string) (note string, err error) {
 	before, err := do(v, admin.ListAppPasswords{User: user})
 	if err == nil {
@@ -92,6 +100,9 @@ func (v *visit) setPassword(user, password string) (note string, err error) {
 	names := auth.SelfServiceNames(before) // the console never sets the old password again
 	if len(names) > 0 {
 		note = " These app passwords have ended: “" + strings.Join(names, "”, “") + "”."
+	}
+	if err == nil {
+		note += v.passwordNote(user)
 	}
 	return note, err
 }
@@ -116,7 +127,7 @@ func (v *visit) formPassword() (query, password, hash string) {
 }
 
 func (v *visit) addAppPassword() error {
-	p := mailbox.AppPassword{Name: v.r.PostFormValue("name"), SelfService: true}
+	p := mailbox.AppPassword{Name: v.r.PostFormValue("name")}
 	if protocol := v.r.PostFormValue("protocol"); protocol != "" {
 		p.Protocols = []string{protocol}
 	}
@@ -126,7 +137,15 @@ func (v *visit) addAppPassword() error {
 		text := "You have " + plural(len(v.user.AppPasswords), "app password") + ". Please revoke one of them first."
 		return v.refuseOnAccount("app password", refuse(mailbox.Limit, text))
 	}
-	_, err := v.o.Admin.Accounts.AddAppPassword(v.r.Context(), v.user.Name, p)
+	var err error
+	p.SourceHash, err = v.sourceHash()
+	if errors.Is(err, errNoLookup) {
+		return v.backWithError("/account", noLookupText)
+	}
+	if err != nil {
+		return v.refuseOnAccount("app password", err)
+	}
+	err = v.o.Admin.Accounts.AddSelfServicePassword(v.r.Context(), v.user, p)
 	v.audit("user app-password add", v.user.Name, err)
 	if err != nil {
 		return v.refuseOnAccount("app password", inField("name", err))

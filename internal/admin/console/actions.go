@@ -46,8 +46,17 @@ var actions = map[string]action{
 		question: "End all connections of %s?",
 		button:   "End all connections",
 		note: "This also ends the user's logins to this console. " +
-			"Mail programs may connect again immediately. To prevent this, disable the user.",
+			"Mail programs may connect again immediately. To prevent this, lock the user.",
 		run: (*visit).endAllConnections,
+	},
+	"lock": {
+		admin:    true,
+		command:  "user lock",
+		question: "Lock %s?",
+		button:   "Lock the user",
+		note:     "The user's connections end, and the user cannot log in until you enable the user again. Mail is still delivered.",
+		subject:  (*visit).somebodyElse,
+		run:      (*visit).lockUser,
 	},
 	"disable": {
 		admin:    true,
@@ -57,9 +66,7 @@ var actions = map[string]action{
 		note: "All connections end, and the user cannot log in. " +
 			"New mail waits at the mail server that delivers it, until you enable the user again.",
 		subject: (*visit).somebodyElse,
-		run: func(v *visit) (string, error) {
-			return "The user is disabled.", change(v, admin.SetDisabled{User: v.field("user"), Disabled: true})
-		},
+		run:     (*visit).disableUser,
 	},
 	"enable": {
 		admin:    true,

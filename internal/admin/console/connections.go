@@ -110,7 +110,7 @@ func (v *visit) endAllConnections() (string, error) {
 		return "", refuse(mailbox.Cannot, "the form has no user")
 	}
 	ended, err := do(v, admin.Disconnect{Selection: admin.Selection{User: v.field("user")}})
-	return endedText(ended), err
+	return endedText(ended) + v.remainingAccessNote(v.field("user")), err
 }
 
 func endedText(e admin.Ended) string {

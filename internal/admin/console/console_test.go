@@ -62,6 +62,10 @@ func (c *clients) Connections(_ context.Context, which admin.Selection, report f
 	return []string{"n3"}, nil
 }
 
+func (*clients) OtherNames(_ context.Context, user string) ([]string, error) {
+	return []string{user + "*master"}, nil
+}
+
 func (c *clients) Disconnect(_ context.Context, which admin.Selection) (ended admin.Ended, err error) {
 	c.mu.Lock()
 	defer c.mu.Unlock()

@@ -62,7 +62,12 @@ func (v *visit) addDevice() (string, error) {
 	if utf8.RuneCountInString(d.Name) > push.MaxName {
 		return "", invalid("name", "the name can have at most "+plural(push.MaxName, "character"))
 	}
-	_, err := do(v, admin.AddDevice{User: v.user.Name, Device: d})
+	var err error
+	d.SourceHash, err = v.sourceHash()
+	if err != nil && !errors.Is(err, errNoLookup) {
+		return "", err
+	}
+	_, err = do(v, admin.AddDevice{User: v.user.Name, Device: d})
 	if e, ok := errors.AsType[*push.FieldError](err); ok {
 		err = inField(e.Field, err)
 	}

@@ -1,9 +1,11 @@
 package console
 
 import (
+	"fmt"
 	"net/url"
 	"strings"
 
+	"github.com/starling-mail/starling/internal/admin"
 	"github.com/starling-mail/starling/mailbox"
 )
 
@@ -15,8 +17,8 @@ func (v *visit) generated() string {
 
 // hasGenerated reports whether a user's password is the result of generated.
 func (v *visit) hasGenerated(u mailbox.User) (bool, error) {
-	right, err := v.o.Hasher.Verify(v.r.Context(), u.Password, v.generated())
-	if mailbox.KindOf(err) == mailbox.Corrupt { // the user is locked, or has no password
+	right, err := v.o.Hasher.Verify(v.r.Context(), u.Hash(), v.generated())
+	if mailbox.KindOf(err) == mailbox.Corrupt { // the user has no password
 		return false, nil
 	}
 	return right, err
@@ -28,8 +30,31 @@ func (v *visit) seenPassword(u mailbox.User) string { return v.derive("password 
 // notePassword adds the field "seen" to the question, so that its answer replaces only this password.
 func (v *visit) notePassword() (string, error) {
 	u, err := v.findUser(v.r, v.field("user"))
+	if err != nil {
+		return "", err
+	}
 	v.r.PostForm.Set("seen", v.seenPassword(u))
-	return "", err
+	state, err := do(v, admin.GetPasswordState{User: u.Name})
+	if err != nil || state.Stored || state.Source == "" {
+		return "", err
+	}
+	const format = "If the login source %s has this user, it will no longer affect the user's logins."
+	return fmt.Sprintf(format, state.Source), state.CheckNewPassword()
+}
+
+// passwordNote returns sentences on a user's lock and login source after a new password, or "".
+func (v *visit) passwordNote(user string) (note string) {
+	state, err := do(v, admin.GetPasswordState{User: user})
+	if err != nil {
+		return " Whether the user is locked, or in a login source, cannot be checked at the moment."
+	}
+	if text := state.SourceNote(); text != "" {
+		note += " Note: " + text + "."
+	}
+	if state.Locked {
+		note += " The user stays locked until you choose “Enable”."
+	}
+	return note
 }
 
 // newPassword gives a user a generated password and shows it.

@@ -132,7 +132,7 @@ func (p userPage) loginProblems() []string {
 	case u.Disabled:
 		return []string{"The user is disabled."}
 	case u.Locked():
-		return []string{"The user is locked: mail arrives, but nobody can log in."}
+		return []string{"The user is locked: mail arrives, but the user cannot log in."}
 	case u.Password == "" && len(u.AppPasswords) == 0:
 		return []string{"The user has no password here. Only another source of logins can accept the user."}
 	}

@@ -9,7 +9,6 @@ import (
 	"strings"
 
 	"github.com/starling-mail/starling/internal/auth"
-	"github.com/starling-mail/starling/internal/base/lazy"
 	"github.com/starling-mail/starling/internal/transfer/table"
 	"github.com/starling-mail/starling/mailbox"
 	"github.com/starling-mail/starling/quota"
@@ -60,17 +59,15 @@ func (l *reading) readRows(list *table.List) {
 
 // row returns the user that a row describes. An empty cell leaves its field unset.
 func (l *reading) row(list *table.List, row table.Row) (u auth.ListedUser, err error) {
-	text := func(columns ...table.Column) string {
+	cell := func(columns ...table.Column) string {
 		f, cellErr := row.Cell(columns...)
 		if err == nil {
 			err = cellErr
 		}
 		return strings.TrimSpace(f.Text)
 	}
-	u.Name = text(nameColumns...)
-	if !l.verbatim {
-		u.Name, _ = unmark(u.Name)
-	}
+	text := func(columns ...table.Column) string { return withoutNull(cell(columns...)) }
+	u.Name = l.name(text(nameColumns...))
 	hash := text(table.Hash)
 	kind := text(table.HashKind)
 	aliases := text(table.Aliases)
@@ -85,6 +82,10 @@ func (l *reading) row(list *table.List, row table.Row) (u auth.ListedUser, err e
 		return u, err
 	}
 	password, err := row.Password()
+	nullPassword := !l.o.Literal && (auth.IsNull(password) || strings.EqualFold(password, "null"))
+	if nullPassword {
+		password = ""
+	}
 	namedTotal := slices.Contains(totals, strings.ToLower(strings.TrimRight(u.Name, " :")))
 	onlyDigits := strings.Trim(password, "0123456789") == ""
 	switch {
@@ -98,9 +99,16 @@ func (l *reading) row(list *table.List, row table.Row) (u auth.ListedUser, err e
 		u.Secret, err = l.hash(hash)
 	case password != "":
 		u.Secret, err = l.password(password, kind)
+	case l.o.Source: // a lookup leaves an empty password to the backend, but rejects NULL, as in SQL
+		u.NullPassword = nullPassword || auth.IsNull(cell(table.Hash))
 	}
 	if err != nil {
 		return u, err
+	}
+	if l.o.Source && u.Secret.Locked() { // as in a passwd-file
+		u.Secret = u.Secret.Unlock()
+		u.Restrictions.NoLogin = true
+		u.Barred = u.Secret == auth.Secret{}
 	}
 	if l.verbatim {
 		u.Aliases = strings.Fields(aliases)
@@ -128,7 +136,7 @@ func (l *reading) row(list *table.List, row table.Row) (u auth.ListedUser, err e
 }
 
 // hashKindSchemes has the scheme for each kind of hash in lists for Google's upload.
-var hashKindSchemes = map[string]string{"md5": "{PLAIN-MD5}", "sha-1": "{SHA.HEX}", "sha1": "{SHA.HEX}"}
+var hashKindSchemes = map[string]string{"md5": "PLAIN-MD5", "sha-1": "SHA.HEX", "sha1": "SHA.HEX"}
 
 // password reads a cell of the column "password". Its text is a hash if it looks like one, or if
 // Options.Scheme or hashKind is set. Otherwise, and always with Options.Literal, it is the password
@@ -136,22 +144,35 @@ var hashKindSchemes = map[string]string{"md5": "{PLAIN-MD5}", "sha-1": "{SHA.HEX
 func (l *reading) password(text, hashKind string) (auth.Secret, error) {
 	switch {
 	case l.o.Literal:
-	case l.o.Source && lockMark().MatchString(text):
-		return auth.Secret{}, errors.New("the password looks like a lock: use the column disabled")
-	case l.o.Scheme != "" || auth.LooksHashed(text):
+	case auth.IsLockMark(text):
+		return auth.Secret{}, l.lockMarkError()
+	case l.o.Scheme != "" || auth.LooksHashed(text) || auth.LooksLocked(text):
 		return l.hash(text)
 	case hashKind != "":
 		scheme, ok := hashKindSchemes[strings.ToLower(hashKind)]
 		if !ok {
 			return auth.Secret{}, fmt.Errorf("the column for the kind of hash has %q, but the password is no such hash", hashKind)
 		}
-		return l.hash(scheme + text)
+		return auth.ParseStored(text, scheme)
 	}
 	return auth.Secret{Password: text}, nil
 }
 
-// lockMark matches the texts with which administrators lock a password in a passwd-file.
-var lockMark = lazy.Regexp(`^(\*LK\*.*|[!*]+|x|DISABLED|LOCKED)$`)
+func (l *reading) lockMarkError() error {
+	text := "the password looks like a lock: use the column disabled"
+	if !l.o.Source {
+		text += ", or --literal if it is the password"
+	}
+	return errors.New(text)
+}
+
+// withoutNull returns "" for the mark of a missing value, and otherwise the text.
+func withoutNull(text string) string {
+	if auth.IsNull(text) {
+		return ""
+	}
+	return text
+}
 
 // parseLimits reads the cells with an account's own limits. A limit whose cell is empty stays as it
 // is. parseLimits returns nil if all cells are empty.
@@ -179,7 +200,8 @@ var (
 	no  = strings.Fields(`0 false f no n off - nein falsch non faux falso nee onwaar nie fałsz não nao`)
 	// These words name the state of an account, and mean the same in each column.
 	active   = strings.Fields(`active enabled aktiv actif activo attivo actief aktywny aktywne ativo`)
-	inactive = strings.Fields(`inactive disabled suspended blocked locked inaktiv gesperrt deaktiviert inactif suspendu
+	inactive = strings.Fields(`inactive disabled suspended blocked locked deleted deactivated expired archived
+		inaktiv gesperrt deaktiviert gelöscht abgelaufen archiviert inactif suspendu
 		inactivo suspendido inattivo sospeso inactief nieaktywny nieaktywne inativo suspenso`)
 )
 

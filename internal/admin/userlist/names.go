@@ -88,3 +88,15 @@ func splitTyped(text string) (list []string) {
 	}
 	return list
 }
+
+// name reads a cell with the name of a user.
+func (l *reading) name(text string) string {
+	if l.verbatim {
+		return text
+	}
+	name, marked := unmark(text)
+	if marked {
+		return name
+	}
+	return strings.TrimRightFunc(name, addresslist.IsSeparator)
+}

@@ -39,8 +39,10 @@ func (l *reading) passwdLine(line string) (u auth.ListedUser, err error) {
 	}
 	u.Name = strings.TrimSpace(fields[0])
 	hash := fields[1]
-	if strings.Trim(hash, "!*") == "" { // no login by password
-		u.Barred = hash != "" && l.o.Source
+	barred := hash != "" && strings.Trim(hash, "!*") == ""
+	if barred || auth.IsNull(hash) {
+		u.Barred = barred && l.o.Source
+		u.NullPassword = !barred && l.o.Source
 		hash = ""
 	}
 	hash, u.Restrictions.NoLogin = strings.CutPrefix(hash, "!") // passwd -l locks a password in this way
@@ -68,7 +70,7 @@ func (l *reading) passwdLine(line string) (u auth.ListedUser, err error) {
 			}
 		}
 	}
-	if u.Restrictions.NoLogin && !l.o.Source {
+	if (barred || u.Restrictions.NoLogin) && !l.o.Source {
 		u.Secret = u.Secret.Lock()
 	}
 	return u, nil

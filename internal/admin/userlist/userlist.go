@@ -176,8 +176,5 @@ func (l *reading) keep(e Entry) {
 
 // hash reads the hash of a password. With the scheme PLAIN, the text is the password itself.
 func (l *reading) hash(text string) (auth.Secret, error) {
-	if l.o.Scheme != "" && !auth.LooksHashed(text) {
-		text = "{" + l.o.Scheme + "}" + text
-	}
-	return auth.ParseSecret(text)
+	return auth.ParseStored(text, l.o.Scheme)
 }

@@ -60,7 +60,7 @@ func TestRead(t *testing.T) {
 		},
 		"shadow": {
 			text: "ada@example.org:!" + ssha + ":19000:0:99999:7:::\ndaemon:*:19000:0:99999:7:::\nbin:!!:19000::::::",
-			want: []Entry{{1, with(func(u *auth.ListedUser) { u.Secret, u.Restrictions.NoLogin = u.Secret.Lock(), true })}, {2, auth.ListedUser{Name: "daemon"}}, {3, auth.ListedUser{Name: "bin"}}},
+			want: []Entry{{1, with(func(u *auth.ListedUser) { u.Secret, u.Restrictions.NoLogin = u.Secret.Lock(), true })}, {2, auth.ListedUser{Name: "daemon", Secret: auth.Secret{}.Lock()}}, {3, auth.ListedUser{Name: "bin", Secret: auth.Secret{}.Lock()}}},
 		},
 		"passwd-file: plain text": {text: "ada:{PLAIN}a b!*:", want: []Entry{{1, auth.ListedUser{Name: "ada", Secret: plain("a b!*")}}}},
 		"passwd-file: scheme": {
@@ -163,7 +163,7 @@ func TestWrongLines(t *testing.T) {
 		"name;password\nada; hunter2":                                       {"line 2: the password begins or ends with a space"},
 		"name;password\nada;{hunter2}hunter2":                               {"line 2: unknown scheme"},
 		"name;password;hash\nada;hunter2;" + ssha:                           {"line 2: both a hash and a password"},
-		"name;password\nada;\"hunter2\nbob;x":                               {"line 2: closing quote missing"},
+		"name;password\nada;\"hunter2\nbob;y":                               {"line 2: closing quote missing"},
 		"name;password\nada;hunter2;x":                                      {"line 2: 3 columns, but the header has 2"},
 		"name;quota\nada;1024\neve;much\nkim;2G":                            {`line 2: quota "1024": write the unit`, `line 3: quota: "much" is not a size`},
 		"name;quota\nada;#N/A":                                              {"line 2: #N/A in place of a value"},

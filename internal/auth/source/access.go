@@ -3,7 +3,6 @@ package source
 import (
 	"context"
 	"errors"
-	"strings"
 
 	"github.com/starling-mail/starling/internal/auth"
 	"github.com/starling-mail/starling/mailbox"
@@ -64,6 +63,6 @@ func (h Hashes) isLocked(stored string) bool {
 	if stored == "" {
 		return false
 	}
-	secret, err := auth.ParseSecret(h.withScheme(stored))
-	return err != nil || strings.HasPrefix(secret.Hash, mailbox.LockMark)
+	secret, err := auth.ParseStored(stored, h.Scheme)
+	return err != nil || secret.Locked()
 }

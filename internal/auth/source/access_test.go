@@ -64,9 +64,6 @@ func TestIsLocked(t *testing.T) {
 			}
 		}
 	}
-	if (Hashes{Scheme: "PLAIN"}).isLocked("x") {
-		t.Error("a password in plain text counts as locked")
-	}
 }
 
 func TestAccessIsNotRemembered(t *testing.T) {

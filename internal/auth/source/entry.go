@@ -33,6 +33,9 @@ type Entry struct {
 	sameName        bool     // Names has only another spelling of the login name
 	portForProtocol bool     // see Location
 	remembered      bool     // see Location
+
+	// othersHavePasswords is set with ErrUnknown, unless the source leaves all passwords to a backend.
+	othersHavePasswords bool
 }
 
 // A Finder is a Backend that knows more about its users than one name.

@@ -109,6 +109,7 @@ func (d *LDAP) Find(ctx context.Context, l Login) (e Entry, err error) {
 		return err
 	})
 	e.hasPassword = !d.o.NoPassword
+	e.othersHavePasswords = !d.o.NoPassword
 	return e, err
 }
 
@@ -175,13 +176,18 @@ func (d *LDAP) bindForSearch(c *ldapConn) error {
 	return nil
 }
 
+// Only an administrator sets the permanent lock (see slapo-ppolicy). Anybody
+// can cause the other times, by wrong passwords.
+const (
+	lockedTimeAttribute = "pwdAccountLockedTime"
+	permanentLock       = "000001010000Z"
+)
+
 // find searches the entry of a user. It also returns the entry's DN.
 func (d *LDAP) find(c *ldapConn, r ldap.SearchRequest) (e Entry, dn string, err error) {
 	names := []string{d.o.NameAttribute, d.o.Place.Host, d.o.Place.Port, d.o.Place.TLS, d.o.Place.User}
 	r.Attributes = slices.DeleteFunc(names, func(name string) bool { return name == "" })
-	if len(r.Attributes) == 0 {
-		r.Attributes = []string{"1.1"} // no attribute (RFC 4511 §4.5.1.8)
-	}
+	r.Attributes = append(r.Attributes, lockedTimeAttribute)
 	r.SizeLimit = 2 // a second entry shows that the filter is ambiguous
 	result, err := c.Search(&r)
 	switch {
@@ -202,6 +208,7 @@ func (d *LDAP) find(c *ldapConn, r ldap.SearchRequest) (e Entry, dn string, err 
 			return e, "", fmt.Errorf("%w: %q has no value of %s", errEntry, entry.DN, d.o.NameAttribute)
 		}
 	}
+	e.locked = entry.GetEqualFoldAttributeValue(lockedTimeAttribute) == permanentLock
 	err = d.o.Place.read(entry, &e.Place)
 	return e, entry.DN, err
 }

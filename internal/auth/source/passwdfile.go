@@ -9,6 +9,7 @@ import (
 	"os"
 	"slices"
 	"sync"
+	"sync/atomic"
 
 	"github.com/rs/zerolog"
 
@@ -37,6 +38,9 @@ type PasswdFileOptions struct {
 // A million users take about 600 MiB of memory, or 1.1 GiB with two aliases each.
 type PasswdFile struct {
 	o PasswdFileOptions
+	// hasPasswords is set once a version of the file has had a password. It stays, because the line of the
+	// last such user may have been deleted.
+	hasPasswords atomic.Bool
 
 	mu      sync.Mutex
 	file    filewatch.File
@@ -65,13 +69,13 @@ func (f *PasswdFile) Lookup(ctx context.Context, user string) (string, error) {
 func (f *PasswdFile) Find(ctx context.Context, l Login) (e Entry, err error) {
 	u, err := f.find(l.User)
 	if err != nil {
-		return e, err
+		return Entry{othersHavePasswords: f.hasPasswords.Load()}, err
 	}
 	e = Entry{Names: []string{u.Name}, Restrictions: u.Restrictions, Place: u.Place}
 	e.Disabled = u.Disabled != nil && *u.Disabled
 	e.locked = u.Barred
 	e.password = digest(u.Secret.Hash, u.Secret.Password)
-	e.hasPassword = u.Barred || !u.Restrictions.AnyPassword && u.Secret != auth.Secret{}
+	e.hasPassword = decidesPassword(u)
 	for _, field := range u.Fields {
 		e.setField(l.User, field[0], field[1])
 	}
@@ -89,6 +93,12 @@ func (f *PasswdFile) Find(ctx context.Context, l Login) (e Entry, err error) {
 		err = f.o.Hashes.matchSecret(ctx, f.o.Hashes.owner(l, e), u.Secret, l.Password)
 	}
 	return e, err
+}
+
+// decidesPassword reports whether the file checks a user's password, and does not leave that to a backend.
+func decidesPassword(u auth.ListedUser) bool {
+	hasField := u.NullPassword || u.Secret != auth.Secret{}
+	return u.Barred || hasField && !u.Restrictions.AnyPassword
 }
 
 // Close implements Backend.
@@ -146,6 +156,9 @@ func (f *PasswdFile) refresh() error {
 	}
 	if f.users != nil {
 		f.changes++
+	}
+	if index.hasPasswords {
+		f.hasPasswords.Store(true)
 	}
 	f.users = index.users
 	f.partial = err != nil

@@ -24,6 +24,9 @@ type Location struct {
 	PortForProtocol bool
 	// Remembered means that the answer may be as old as SourceOptions.Remember.
 	Remembered bool
+	// MayHaveLeft is set with ErrUnknown if the source verifies the passwords of other users. It may have
+	// done so for this one, whose server may still accept any.
+	MayHaveLeft bool
 }
 
 // Locate finds the server of a user whose mail is on a backend, and checks the user's restrictions.
@@ -51,7 +54,8 @@ func (s *Source) Locate(ctx context.Context, l Login, fresh bool) (Location, err
 	}
 	s.record(l.User, err, time.Since(start))
 	if err != nil {
-		return Location{}, s.refusal(l, err)
+		mayHaveLeft := errors.Is(err, ErrUnknown) && e.othersHavePasswords
+		return Location{MayHaveLeft: mayHaveLeft}, s.refusal(l, err)
 	}
 	if e.sameName {
 		e.Names = nil

@@ -40,11 +40,17 @@ func (s *Source) askAndProbe(ctx context.Context, l Login, probe bool) (Entry, e
 // probeLife is how long the result of refusesOtherPassword counts.
 const probeLife = 24 * time.Hour
 
-// refusesOtherPassword reports whether an SQL source that has accepted a login refuses a made-up
-// password. The result counts only for this user and password, because a query may skip the
-// comparison for some rows.
+// A probeKey is a login that a source has accepted.
+type probeKey struct {
+	user     string
+	password uint64 // a hash with Source.seed
+}
+
+// refusesOtherPassword reports whether a source that has accepted a login refuses a made-up
+// password. The result counts only for this user and password, because a source may skip the
+// comparison for some users.
 func (s *Source) refusesOtherPassword(ctx context.Context, l Login) (bool, error) {
-	key := maphash.Comparable(s.seed, [2]string{l.User, l.Password})
+	key := probeKey{user: l.User, password: maphash.String(s.seed, l.Password)}
 	if refuses, known := s.probed.Get(key); known {
 		return refuses, nil
 	}
@@ -90,24 +96,12 @@ func (s *Source) logAcceptedProbe(user string) {
 	}
 }
 
-// checkVerifies returns an error if a source that has accepted a login accepts an invented password
-// too. A service for nginx may only name a server, and leave the password to it. Services count wrong
-// passwords, so the question is asked only once after the start, and before each new account.
-func (s *Set) checkVerifies(ctx context.Context, src *Source, l Login, account string) error {
-	_, err := s.o.Accounts.User(ctx, account)
-	if err == nil && src.verifies.Load() {
-		return nil
-	}
-	l.Password = rand.Text()
-	_, err = src.ask(ctx, l, true)
-	switch {
-	case errors.Is(err, ErrRefused):
-		src.verifies.Store(true)
-		return nil
-	case err != nil:
+// checkVerifies returns an error if a source that has accepted a login accepts a made-up password
+// too. A service for nginx may only name a server, and leave the password to it.
+func (s *Source) checkVerifies(ctx context.Context, l Login) error {
+	refuses, err := s.refusesOtherPassword(ctx, l)
+	if refuses || err != nil {
 		return err
 	}
-	src.verifies.Store(false)
-	src.logAcceptedProbe(l.User)
 	return fmt.Errorf("%w: the service accepts any password for this name, and no [[upstream]] has the user", ErrRefused)
 }

@@ -33,16 +33,16 @@ func setOf(t *testing.T, backends ...Backend) (*Set, *fakeAccounts) {
 	return set, store
 }
 
-// TestNginxProbes: ada and bob have accounts, and eve is new.
+// TestNginxProbes: each user is probed once, until the result is forgotten or expires.
 func TestNginxProbes(t *testing.T) {
 	for _, c := range []struct {
 		ifWrong           string
 		noProbe, admitted bool
 		probed            string
 	}{
-		{ifWrong: "Invalid login", admitted: true, probed: "ada eve"},
-		{ifWrong: "OK", probed: "ada bob eve ada"},
-		{ifWrong: "Temporary failure", probed: "ada bob eve ada"},
+		{ifWrong: "Invalid login", admitted: true, probed: "ada bob ada ada"},
+		{ifWrong: "OK", probed: "ada bob ada ada"},
+		{ifWrong: "Temporary failure", probed: "ada bob ada ada bob ada"},
 		{ifWrong: "OK", noProbe: true, admitted: true},
 	} {
 		synctest.Test(t, func(t *testing.T) {
@@ -56,17 +56,20 @@ func TestNginxProbes(t *testing.T) {
 				}
 				return &http.Response{Header: http.Header{"Auth-Status": {status}}, Body: http.NoBody}, nil
 			})
-			s, store := setOf(t, service)
-			for _, name := range []string{"ada@example.org", "bob@example.org"} {
-				store.users[name] = mailbox.User{Name: name}
-			}
-			for _, user := range []string{"ada", "bob", "eve", "ada"} {
-				_, err := s.Verify(t.Context(), netip.Addr{}, user+"@example.org", "secret")
-				if (err == nil) != c.admitted {
-					t.Errorf("%+v: login of %s: %v", c, user, err)
+			s, _ := setOf(t, service)
+			logIn := func(users ...string) {
+				for _, user := range users {
+					_, err := s.Verify(t.Context(), netip.Addr{}, user+"@example.org", "secret")
+					if (err == nil) != c.admitted {
+						t.Errorf("%+v: login of %s: %v", c, user, err)
+					}
 				}
-				time.Sleep(24 * time.Hour)
 			}
+			logIn("ada", "bob", "ada")
+			s.ForgetProbes("ada@example.org")
+			logIn("ada", "bob")
+			time.Sleep(probeLife)
+			logIn("ada")
 			if got := strings.Join(probed, " "); got != c.probed {
 				t.Errorf("%+v: wrong passwords for %q", c, got)
 			}

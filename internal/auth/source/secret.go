@@ -31,21 +31,13 @@ func (h Hashes) owner(l Login, e Entry) string {
 	return name
 }
 
-// withScheme puts the default scheme before a stored text that names none.
-func (h Hashes) withScheme(stored string) string {
-	if h.Scheme == "" || auth.LooksHashed(stored) {
-		return stored
-	}
-	return "{" + h.Scheme + "}" + stored
-}
-
 // match returns nil if the password belongs to the stored text, and otherwise auth.ErrCredentials.
 // If the text is not readable, the error is another one.
 func (h Hashes) match(ctx context.Context, owner, stored, password string) error {
 	if stored == "" {
 		return fmt.Errorf("%w: the user has no password in this source", auth.ErrCredentials)
 	}
-	secret, err := auth.ParseSecret(h.withScheme(stored))
+	secret, err := auth.ParseStored(stored, h.Scheme)
 	if err != nil {
 		if h.Scheme == "" && !auth.LooksHashed(stored) {
 			err = fmt.Errorf("%w (if the hashes do not name their scheme, set it with the configuration key \"scheme\")", err)

@@ -85,6 +85,13 @@ func (s *Set) Forget(user string) {
 	}
 }
 
+// ForgetProbes makes the next login of a user probe the sources again.
+func (s *Set) ForgetProbes(user string) {
+	for _, src := range s.o.Sources {
+		src.probed.RemoveFunc(func(key probeKey) bool { return key.user == user })
+	}
+}
+
 // Version returns a number that grows whenever the file of a source has changed. Cached logins end
 // then.
 func (s *Set) Version() (sum uint64) {
@@ -181,10 +188,10 @@ func (s *Set) ownAccount(ctx context.Context, login, account string, e Entry) (m
 		return mailbox.User{}, err
 	case u.Name != account:
 		reason = "the source gives this user a name that is an alias of another user"
-	case u.Password != "":
+	case u.HasPassword():
 		reason = "the source names an account whose user has a password in the store"
 	default:
-		u.Disabled = u.Disabled || e.NoLogin
+		u.Disabled = u.Disabled || u.Locked() || e.NoLogin
 		u.From = e.From
 		return u, nil
 	}
@@ -201,7 +208,7 @@ func (s *Set) ownAccount(ctx context.Context, login, account string, e Entry) (m
 func (s *Set) Recipient(ctx context.Context, name string) (mailbox.User, error) {
 	disabled := &mailbox.Error{Kind: mailbox.NoPerm, Op: "find recipient", Text: "user is disabled"}
 	u, err := s.o.Accounts.User(ctx, name)
-	if err == nil && u.Password == "" && !u.Disabled && s.isDisabled(ctx, u.Name) {
+	if err == nil && !u.HasPassword() && !u.Disabled && s.isDisabled(ctx, u.Name) {
 		return mailbox.User{}, disabled
 	}
 	if mailbox.KindOf(err) != mailbox.NonExistent || strings.HasPrefix(name, "*@") {
@@ -335,7 +342,7 @@ func (s *Set) find(ctx context.Context, l Login, report func(Answer)) (string, E
 			name, err = s.accountName(ctx, src, l.User, e.Names)
 		}
 		if err == nil && e.mayOnlyRoute {
-			err = s.checkVerifies(ctx, src, l, name)
+			err = src.checkVerifies(ctx, l)
 		}
 		if refused, ok := errors.AsType[*auth.RefusedError](err); ok {
 			// The source's own text would tell strangers which names the store has.
@@ -409,7 +416,7 @@ func (s *Set) accountName(ctx context.Context, src *Source, login string, own []
 	}
 	for _, name := range candidates {
 		u, err := s.o.Accounts.User(ctx, name)
-		if err == nil && u.Name == name && u.Password == "" {
+		if err == nil && u.Name == name && !u.HasPassword() {
 			return name, nil
 		}
 		if err != nil && mailbox.KindOf(err) != mailbox.NonExistent {

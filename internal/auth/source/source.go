@@ -129,9 +129,8 @@ type Source struct {
 	faults  loglimit.Lines
 	ignored fieldSet // the ignored fields that the log has named
 
-	verifies atomic.Bool                // see Set.checkVerifies
-	probed   lru.Expiring[uint64, bool] // results of refusesOtherPassword, by a hash with seed
-	seed     maphash.Seed
+	probed lru.Expiring[probeKey, bool] // results of refusesOtherPassword
+	seed   maphash.Seed
 
 	ok, refused, unknown, errors atomic.Uint64
 	spent                        atomic.Int64 // in ns
@@ -153,7 +152,7 @@ func NewSource(o SourceOptions) *Source {
 		slots:   make(chan struct{}, o.Connections),
 		lookups: lru.Expiring[lookupKey, lookup]{Life: o.Remember, Max: o.Size},
 		log:     zerolog.Nop(),
-		probed:  lru.Expiring[uint64, bool]{Life: probeLife, Max: o.Size},
+		probed:  lru.Expiring[probeKey, bool]{Life: probeLife, Max: o.Size},
 		seed:    maphash.MakeSeed(),
 	}
 }

@@ -272,12 +272,14 @@ func queryRow(ctx context.Context, db querier, query string, args []any) (r row,
 		return r, err
 	}
 	defer rows.Close()
-	if !rows.Next() {
-		return r, cmp.Or(rows.Err(), ErrUnknown)
-	}
 	columns, err := rows.Columns()
 	if err != nil {
 		return r, err
+	}
+	if !rows.Next() {
+		isPassword := func(column string) bool { return strings.EqualFold(column, "password") }
+		r.othersHavePasswords = slices.ContainsFunc(columns, isPassword)
+		return r, cmp.Or(rows.Err(), ErrUnknown)
 	}
 	values := make([]any, len(columns))
 	targets := make([]any, len(columns))

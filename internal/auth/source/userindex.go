@@ -34,6 +34,8 @@ type userIndex struct {
 	names *auth.Normalizer
 	users map[string]*packedUser // by normalised name and alias
 
+	hasPasswords bool // any user has one
+
 	buffer  bytes.Buffer
 	encoder *msgpack.Encoder // writes to buffer
 
@@ -49,6 +51,7 @@ func newUserIndex(names *auth.Normalizer) *userIndex {
 }
 
 func (x *userIndex) add(u auth.ListedUser) {
+	x.hasPasswords = x.hasPasswords || u.Secret != auth.Secret{}
 	packed := x.pack(u)
 	if packed.fault != nil {
 		x.note(packed.fault)

@@ -24,6 +24,7 @@ func TestPackedUsersAreComplete(t *testing.T) {
 		Place:        auth.Place{Host: "h", Port: "1", TLS: "none", AnyCertificate: true, User: "u", Master: "m", Password: "p", Elsewhere: true},
 		Fields:       [][2]string{{"user", "alicia"}},
 		Barred:       true,
+		NullPassword: true,
 		Fault:        errors.New("a fault"),
 	}
 	for field, value := range reflect.ValueOf(full).Fields() {

@@ -48,3 +48,14 @@ func (e *Expiring[K, V]) Remove(k K) {
 	defer e.mu.Unlock()
 	e.values.Remove(k)
 }
+
+// RemoveFunc removes the values whose keys match. It looks at all keys.
+func (e *Expiring[K, V]) RemoveFunc(match func(K) bool) {
+	e.mu.Lock()
+	defer e.mu.Unlock()
+	for k := range e.values.All() {
+		if match(k) {
+			e.values.Remove(k)
+		}
+	}
+}

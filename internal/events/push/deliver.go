@@ -179,6 +179,10 @@ func (s *Service) recipient(key noticeKey, n *notice) (d Device, allowed bool, e
 	if err != nil || d.ended(&u) {
 		return d, false, err
 	}
+	valid, err := s.checkSource(ctx, key.account, d)
+	if !valid {
+		return d, false, err
+	}
 	if !u.OnUpstream() || n.Verified {
 		return d, true, nil
 	}

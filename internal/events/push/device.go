@@ -46,6 +46,9 @@ type Device struct {
 	// Passwords are fingerprints of the password that added the device: more than one if its hash
 	// was renewed. A device that an administrator has added has none.
 	Passwords []uint64 `json:"seals,omitempty"`
+	// SourceHash ties a device from the console to its user's password in a login source, as that of
+	// mailbox.AppPassword does.
+	SourceHash string `json:"source_hash,omitempty"`
 	// Inbox identifies the user's account on a backend. It is zero for local users, and until the
 	// backend has been asked.
 	Inbox inboxID `json:"inbox,omitzero"`
@@ -106,6 +109,7 @@ func (d Device) public() Device {
 	d.AppleAccount = ""
 	d.Spelling = spelling{}
 	d.Passwords = nil
+	d.SourceHash = ""
 	d.Inbox = inboxID{}
 	return d
 }

@@ -21,7 +21,7 @@ func TestDevicesFollowTheirUser(t *testing.T) {
 		w.change(mailbox.UserChange{Name: new("lovelace")})
 		for _, c := range []struct{ off, on mailbox.UserChange }{
 			{mailbox.UserChange{Disabled: new(true)}, mailbox.UserChange{Disabled: new(false)}},
-			{mailbox.UserChange{Password: new("!dearer")}, mailbox.UserChange{Password: new("dearer")}},
+			{mailbox.UserChange{Locked: new(true)}, mailbox.UserChange{Locked: new(false)}},
 		} {
 			w.change(c.off)
 			w.arrive("not told")

@@ -69,6 +69,11 @@ func (s *Service) List(ctx context.Context, u mailbox.User) ([]Device, error) {
 	if err == nil && u.OnUpstream() {
 		_ = s.checkInbox(limited, &u) // the stored state is shown during an outage
 	}
+	if err == nil {
+		for _, d := range all {
+			_, _ = s.checkSource(limited, u.Account, d) // likewise
+		}
+	}
 	all, err = s.devices(ctx, u.Account)
 	list := []Device{}
 	for _, d := range all {

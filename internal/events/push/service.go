@@ -27,6 +27,7 @@ import (
 	"github.com/rs/zerolog"
 	"golang.org/x/time/rate"
 
+	"github.com/starling-mail/starling/internal/auth"
 	"github.com/starling-mail/starling/internal/base/pause"
 	"github.com/starling-mail/starling/internal/mailstore"
 	"github.com/starling-mail/starling/internal/telemetry/loglimit"
@@ -53,6 +54,8 @@ type Options struct {
 	// Access asks the source that has a user. The error is of kind NonExistent if the user has left
 	// it, and of kind NoPerm if the user may not log in. It is nil for users without a source.
 	Access func(ctx context.Context, user string) error
+	// CompareSource compares a user's password in the sources with a Device.SourceHash.
+	CompareSource func(ctx context.Context, user, hash string) (auth.SourceState, error)
 	// CanWatch reports whether the mail of a user on a backend can be watched without a client,
 	// and Watch begins with it. Both return immediately. Folder asks the backend.
 	CanWatch func(user string) bool

@@ -8,6 +8,7 @@ import (
 
 	"github.com/emersion/go-imap/v2"
 
+	"github.com/starling-mail/starling/internal/auth"
 	"github.com/starling-mail/starling/internal/base/pause"
 	"github.com/starling-mail/starling/internal/events/newmail"
 	"github.com/starling-mail/starling/internal/mailstore"
@@ -155,6 +156,24 @@ func (s *Service) checkUser(ctx context.Context, account mailbox.AccountID, name
 		return u, errLocked
 	}
 	return u, nil
+}
+
+// checkSource reports whether a device may still get notices, as far as its SourceHash decides. It
+// removes a device whose password has changed, and suspends one whose user has left.
+func (s *Service) checkSource(ctx context.Context, account mailbox.AccountID, d Device) (valid bool, err error) {
+	if d.SourceHash == "" {
+		return true, nil
+	}
+	state, err := s.o.CompareSource(ctx, d.User, d.SourceHash)
+	switch {
+	case err != nil:
+		return false, err
+	case state == auth.SourceChanged:
+		return false, s.removeDevices(ctx, account, func(other Device) bool { return other.SourceHash == d.SourceHash })
+	case state == auth.SourceLacksUser:
+		return false, s.suspend(ctx, account, UserRemoved, func(other *Device) bool { return other.SourceHash == d.SourceHash })
+	}
+	return true, nil
 }
 
 // An inboxID identifies an account on a backend, for which IMAP has no ID. The INBOX of a new

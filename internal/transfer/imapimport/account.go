@@ -238,7 +238,7 @@ var errRetryLater = errors.New("refused without a reason")
 
 // lacksRights is added to the error for an INBOX that the login cannot see.
 const lacksRights = ". The login lacks rights: for a master user of Dovecot with the plugin acl, " +
-	"set acl_user there (docs/guides/proxy-backends.md)"
+	"give it the field userdb_acl_user (docs/guides/proxy-backends.md)"
 
 // cannotOpen is added to the error for another folder that the server refuses to open or list.
 const cannotOpen = ". The server cannot read this folder: repair its files or rights there, " +

@@ -206,7 +206,11 @@ func (l *List) Rows() iter.Seq[Row] {
 				continue
 			}
 			r := Row{Line: i + 1, list: l}
-			r.fields, r.Err = Split(l.Lines[i], l.delimiter)
+			line := l.Lines[i]
+			if len(l.header) == 1 { // no heading shows which delimiter the lines have
+				line = strings.TrimRight(line, string(Delimiters[:])+" \r")
+			}
+			r.fields, r.Err = Split(line, l.delimiter)
 			if l.spaced() {
 				for i, f := range r.fields {
 					if !f.Quoted {

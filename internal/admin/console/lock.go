@@ -1,0 +1,46 @@
+package console
+
+import (
+	"strings"
+
+	"github.com/starling-mail/starling/internal/admin"
+)
+
+func (v *visit) lockUser() (string, error) {
+	_, err := do(v, admin.LockUser{User: v.field("user")})
+	return "The user is locked." + v.routeNote(v.field("user")), err
+}
+
+func (v *visit) disableUser() (string, error) {
+	err := change(v, admin.SetDisabled{User: v.field("user"), Disabled: true})
+	return "The user is disabled." + v.routeNote(v.field("user")), err
+}
+
+// routeNote returns sentences on the other servers at which a user keeps access, or "".
+func (v *visit) routeNote(user string) (note string) {
+	route, _ := do(v, admin.GetLoginRoute{User: user}) // it fails only for an invalid name
+	if route.Backend != "" {
+		note += " The backend " + route.Backend + " checks the user's own password, which stays valid until you change it there."
+	}
+	if route.MTASubmission {
+		note += " Connections that are open at your MTA can go on sending."
+	}
+	return note
+}
+
+// remainingAccessNote returns sentences on the access that ending a user's connections leaves, or "".
+func (v *visit) remainingAccessNote(user string) (note string) {
+	left, err := do(v, admin.GetRemainingAccess{User: user})
+	if err != nil {
+		return " Whether the user has app passwords, or clients under other names, cannot be checked at the moment."
+	}
+	if len(left.AppPasswords) > 0 {
+		note += " The user still has " + plural(len(left.AppPasswords), "app password") + "."
+	}
+	if len(left.OtherNames) > 0 {
+		const most = 5 // the note must fit into a cookie
+		names := left.OtherNames[:min(len(left.OtherNames), most)]
+		note += " Still connected, perhaps to the same account: " + strings.Join(names, ", ") + "."
+	}
+	return note + v.routeNote(user)
+}

@@ -1,0 +1,57 @@
+package auth
+
+import (
+	"bytes"
+	"errors"
+	"testing"
+	"testing/synctest"
+
+	"github.com/starling-mail/starling/mailbox"
+)
+
+func TestAppPasswordFollowsSource(t *testing.T) {
+	first := SourcePassword{Source: "staff", Confirmed: true, Digest: "first"}
+	second := SourcePassword{Source: "staff", Confirmed: true, Digest: "second"}
+	unsure := SourcePassword{Source: "other"}
+	for name, c := range map[string]struct {
+		tied                 bool
+		remembered, password SourcePassword
+		want                 error
+	}{
+		"same password":   {true, first, first, nil},
+		"outdated lookup": {true, second, first, nil},
+		"new password":    {true, second, second, errAppPasswordEnded},
+		"user has left":   {true, unsure, unsure, ErrCredentials},
+		"older one":       {false, second, second, nil},
+	} {
+		synctest.Test(t, func(t *testing.T) {
+			a, sources := newSourceAuth(t, new(bytes.Buffer))
+			password, hash := AppPasswordFrom("secret")
+			p := mailbox.AppPassword{Hash: hash}
+			if c.tied {
+				p.SourceHash, _ = a.o.Hasher.HashSource(t.Context(), first)
+			}
+			sources.user.AppPasswords = []mailbox.AppPassword{p}
+			sources.remembered, sources.password = c.remembered, c.password
+			_, err := a.Login(t.Context(), testRemote, "alice", password)
+			if !errors.Is(err, c.want) {
+				t.Errorf("%s: %v, want %v", name, err, c.want)
+			}
+		})
+	}
+}
+
+func TestSelfServicePasswordDuringReset(t *testing.T) {
+	s := newTestServer(t, nil)
+	read := s.store.users[s.alice.Name]
+	if err := s.AddSelfServicePassword(t.Context(), read, mailbox.AppPassword{Name: "Before", Hash: "1"}); err != nil {
+		t.Fatal(err)
+	}
+	if err := s.SetPassword(t.Context(), "alice", "second"); err != nil {
+		t.Fatal(err)
+	}
+	err := s.AddSelfServicePassword(t.Context(), read, mailbox.AppPassword{Name: "During", Hash: "2"})
+	if left := s.store.users[s.alice.Name].AppPasswords; err == nil || left != nil {
+		t.Errorf("%v; left are %+v", err, left)
+	}
+}
