@@ -68,6 +68,9 @@ func (c *client) logLogin(mechanism string, shown auth.Credentials) {
 	if authcid != "" {
 		e = e.Str("authcid", authcid) // acts for user (RFC 4616 §2)
 	}
+	if name := c.appPasswordName(); name != "" {
+		e = e.Str("app_password", name)
+	}
 	e.Msg("login")
 }
 
@@ -78,6 +81,7 @@ func (c *client) logLogout(err error) {
 	}
 	reason, failure := c.whyEnded(err)
 	c.srv.badCommands.remove(c)
+	c.srv.opened.remove(c)
 	if errors.Is(err, errNotReading) {
 		r := c.newRefusal()
 		r.Status = "disconnected"

@@ -21,6 +21,8 @@ type connUser struct {
 	Admin   bool
 	Agent   *mailbox.User
 	aliases *connAliases // nil if the user had none at the login
+	// appPassword is the one with which the client has logged in, or nil.
+	appPassword *mailbox.AppPassword
 }
 
 func newConnUser(u *mailbox.User, usedAliases []string) connUser {
@@ -30,7 +32,17 @@ func newConnUser(u *mailbox.User, usedAliases []string) connUser {
 		Admin:   u.Admin,
 		Agent:   u.Agent,
 		aliases: newConnAliases(u.Aliases, usedAliases),
+
+		appPassword: u.AppPassword,
 	}
+}
+
+// appPasswordName returns the name of the app password with which the client has logged in, or "".
+func (c *client) appPasswordName() string {
+	if c.user.appPassword == nil {
+		return ""
+	}
+	return c.user.appPassword.Name
 }
 
 // agentName returns the name of the administrator who has logged in for the user, or "".

@@ -7,6 +7,7 @@ import (
 	"github.com/emersion/go-imap/v2"
 
 	"github.com/starling-mail/starling/internal/format/imapwire"
+	"github.com/starling-mail/starling/internal/mailstore"
 	"github.com/starling-mail/starling/internal/tracker"
 )
 
@@ -33,6 +34,7 @@ type searchCommandsClient interface {
 	allowNews(items *imapwire.FetchItems) error
 	announceSearched(keys imapwire.SearchKey) error
 	flushFull() error
+	logOpened(box *mailstore.Info, owner string)
 	names(counts bool) ([]listed, error)
 	requireModSeqs(used bool) error
 	useCondStore()

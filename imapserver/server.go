@@ -34,6 +34,7 @@ type Server struct {
 	logLimiter   loglimit.Lines
 	refusals     *errorlog.History
 	badCommands  badCommands
+	opened       openedMailboxes
 	userChanges  *userChanges
 	seed         maphash.Seed  // of passwordFingerprint
 	name         string        // random; all login IDs begin with it

@@ -135,7 +135,7 @@ var proxyCommands = []struct {
 	{"user export", emptyStore, emptyStore},
 	{"user import DIR/users", forStore, forStore},
 	{"user list", emptyStore, emptyStore},
-	{"user lock ada", refused("checks the password"), refused("checks the password")},
+	{"user lock ada", forStore, forStore},
 	{"user logins", emptyStore, emptyStore},
 	{"user logins ada", forStore, forStore},
 	{"user passwd ada --random", forStore, forStore},

@@ -10,6 +10,7 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/starling-mail/starling/internal/admin"
+	"github.com/starling-mail/starling/internal/auth"
 	"github.com/starling-mail/starling/mailbox"
 )
 
@@ -25,6 +26,7 @@ If a device is lost, revoke its password. All other devices keep theirs.`,
 func (a *app) appPasswordAdd() *cobra.Command {
 	var p mailbox.AppPassword
 	var from []string
+	var readOnly bool
 	cmd := &cobra.Command{
 		Use:   "add USER --name NAME",
 		Short: "Generate an app password and print it",
@@ -34,8 +36,12 @@ ignored at login.
 An app password can be limited to protocols: "imap" for reading mail, which includes POP3 and
 ManageSieve, and "smtp" for sending it. It never gives the rights of an administrator.
 
-A user of an [[upstream]] with login = "oauth" is added if necessary, and has only app passwords.`,
+With --read-only, it works only for IMAP, and changes nothing, not even the flag \Seen. Lists show
+it with the protocol "imap-read". See docs/guides/access.md.
+
+A user of an [[upstream]] with app_passwords or login = "oauth" is added if necessary.`,
 		Example: `  imapd user app-password add alice@example.org --name Phone
+  imapd user app-password add alice@example.org --name Archiver --read-only
   imapd user app-password add alice@example.org --name Printer --protocol smtp --from 192.0.2.0/24`,
 		Args: cobra.ExactArgs(1),
 		RunE: func(cmd *cobra.Command, args []string) error {
@@ -44,6 +50,9 @@ A user of an [[upstream]] with login = "oauth" is added if necessary, and has on
 			}
 			if err := refuseEmptyFlags(cmd, "from", "protocol"); err != nil {
 				return err
+			}
+			if readOnly {
+				p.Protocols = []string{auth.ProtocolIMAPRead}
 			}
 			for _, text := range from {
 				network, err := admin.Selection{Address: strings.TrimSpace(text)}.Network()
@@ -71,6 +80,8 @@ A user of an [[upstream]] with login = "oauth" is added if necessary, and has on
 	cmd.Flags().StringVar(&p.Name, "name", "", "`name` of the device or program, such as Phone")
 	cmd.Flags().StringSliceVar(&p.Protocols, "protocol", nil, "accept the password only for `imap` or smtp; repeatable")
 	cmd.Flags().StringSliceVar(&from, "from", nil, "accept the password only from this IP `address` or network; repeatable")
+	cmd.Flags().BoolVar(&readOnly, "read-only", false, "let the password read mail by IMAP, but change and send nothing")
+	cmd.MarkFlagsMutuallyExclusive("read-only", "protocol")
 	return a.withJSON("a JSON object", cmd)
 }
 

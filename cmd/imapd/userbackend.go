@@ -17,14 +17,15 @@ func (a *app) warningOfBackend(cmd *cobra.Command) *cobra.Command {
 	cmd.RunE = func(cmd *cobra.Command, args []string) error {
 		err := run(cmd, args)
 		if err == nil {
-			a.warnOfBackend(a.normalized(args[0]))
+			a.warnOfBackend(cmd.Name(), a.normalized(args[0]))
 		}
 		return err
 	}
 	return cmd
 }
 
-func (a *app) warnOfBackend(user string) {
+// warnOfBackend takes the last word of the command's name.
+func (a *app) warnOfBackend(command, user string) {
 	c, err := a.config()
 	if err != nil || len(c.Upstreams) == 0 {
 		return
@@ -37,6 +38,13 @@ func (a *app) warnOfBackend(user string) {
 	if i < 0 || c.Upstreams[i].Login == config.LoginOAuth { // the store has the app passwords of such a backend
 		return
 	}
+	u := &c.Upstreams[i]
+	if u.MasterAppPasswords() && command != "passwd" {
+		if u.AppPasswords == config.AppPasswordsAllow && command != "add" {
+			a.warn(fmt.Sprintf("this ends only the app passwords of %s: the backend %s checks the user's own password", user, u.Name))
+		}
+		return
+	}
 	const format = "this changes no login of %s: the backend %s decides them, until the user is migrated to the built-in store"
-	a.warn(fmt.Sprintf(format, user, c.Upstreams[i].Name))
+	a.warn(fmt.Sprintf(format, user, u.Name))
 }

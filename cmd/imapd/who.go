@@ -28,13 +28,14 @@ func (a *app) whoCommand() *cobra.Command {
 		Short: "Show the clients on all nodes, or why a user's mail is late",
 		Long: `Show the clients that are logged in, on all nodes of the cluster:
 
-  USER     "alice (by root)" means that the administrator root has logged in for alice
-  CLIENT   name and version, if the client has sent them; the protocol if it is not IMAP
-  TLS      TLS version; "none" without TLS
-  MAILBOX  the selected mailbox
-  SINCE    time of the login
-  IDLE     time since the last command; clients that wait for mail send one every half hour
-  SESSION  identifies the login for "imapd kick --session"; also in the log
+  USER          "alice (by root)" means that the administrator root has logged in for alice
+  CLIENT        name and version, if the client has sent them; the protocol if it is not IMAP
+  TLS           TLS version; "none" without TLS
+  MAILBOX       the selected mailbox
+  SINCE         time of the login
+  IDLE          time since the last command; clients that wait for mail send one every half hour
+  SESSION       identifies the login for "imapd kick --session"; also in the log
+  APP PASSWORD  the name of the one with which the client has logged in
 
 Clients that do not read their responses, or keep sending bad commands, get a PROBLEM line.
 
@@ -114,7 +115,7 @@ func writeClients(out io.Writer, list []admin.Connection, unanswered []string, n
 		_, err := fmt.Fprintln(out, text)
 		return err
 	}
-	const columns = "USER\tADDRESS\tCLIENT\tTLS\tMAILBOX\tSINCE\tIDLE\tSESSION\tNODE"
+	const columns = "USER\tADDRESS\tCLIENT\tTLS\tMAILBOX\tSINCE\tIDLE\tSESSION\tNODE\tAPP PASSWORD"
 	err := writeTable(out, list, columns, func(c admin.Connection) []any { return clientRow(c, now) })
 	if err != nil {
 		return err
@@ -144,6 +145,7 @@ func clientRow(c admin.Connection, now time.Time) []any {
 		idleTime(now.Sub(c.Active)),
 		c.LoginID,
 		cmp.Or(c.Node, "-"),
+		cmp.Or(display.Printable(c.AppPassword), "-"),
 	}
 }
 

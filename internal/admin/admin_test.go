@@ -138,7 +138,11 @@ func testUsers(t *testing.T, c *Service) {
 	wantKind(t, err, mailbox.AlreadyExists)
 	_, err = Do(ctx, c, NewUser{Name: ""})
 	wantKind(t, err, mailbox.Cannot)
-	for _, err := range []error{change(ctx, c, SetPassword{User: "a/b%2F?#", Password: "y"}), change(ctx, c, SetDisabled{"a/b%2F?#", true}), change(ctx, c, SetAliases{u.Name, []string{"b"}})} {
+	if _, err := Do(ctx, c, GetQuota{"a/b%2F?#"}); err != nil {
+		t.Error(err)
+	}
+	wantKind(t, change(ctx, c, SetDisabled{"a/b%2F?#", true}), mailbox.Cannot)
+	for _, err := range []error{change(ctx, c, SetPassword{User: u.Name, Password: "y"}), change(ctx, c, SetDisabled{u.Name, true}), change(ctx, c, SetAliases{u.Name, []string{"b"}})} {
 		if err != nil {
 			t.Error(err)
 		}
@@ -147,7 +151,7 @@ func testUsers(t *testing.T, c *Service) {
 	if err != nil || len(users) != 1 || !users[0].Disabled || !slices.Equal(users[0].Aliases, []string{"b"}) {
 		t.Errorf("%+v %v", users, err)
 	}
-	if err := change(ctx, c, SetDisabled{"b", false}); err != nil {
+	if err := change(ctx, c, SetDisabled{u.Name, false}); err != nil {
 		t.Error(err)
 	}
 	wantKind(t, change(ctx, c, SetPassword{User: "nobody", Password: "y"}), mailbox.NonExistent)
@@ -162,14 +166,14 @@ func testUsers(t *testing.T, c *Service) {
 
 func testQuota(t *testing.T, c *Service) {
 	ctx := t.Context()
-	if err := change(ctx, c, SetQuota{User: "b", Limits: &mailbox.QuotaLimits{Storage: 1000, Messages: -1}}); err != nil {
+	if err := change(ctx, c, SetQuota{User: "alice@example.org", Limits: &mailbox.QuotaLimits{Storage: 1000, Messages: -1}}); err != nil {
 		t.Error(err)
 	}
 	q, err := Do(ctx, c, GetQuota{"b"})
 	if err != nil || q.Limits != (mailbox.QuotaLimits{Storage: 1000, Messages: -1}) || !q.Own {
 		t.Errorf("%+v %v", q, err)
 	}
-	if err := change(ctx, c, SetQuota{User: "b", Limits: nil}); err != nil {
+	if err := change(ctx, c, SetQuota{User: "alice@example.org", Limits: nil}); err != nil {
 		t.Error(err)
 	}
 	if q, err = Do(ctx, c, GetQuota{"b"}); err != nil || q.Own {
@@ -193,7 +197,7 @@ func testQuota(t *testing.T, c *Service) {
 	}
 	_, err = Do(ctx, c, BackUp{Folder: "relative", Keep: 1})
 	wantKind(t, err, mailbox.Cannot)
-	wantKind(t, Each(ctx, c, MoveAccount{"b", "x"}, nil), mailbox.Cannot) // a store without shards
+	wantKind(t, Each(ctx, c, MoveAccount{"alice@example.org", "x"}, nil), mailbox.Cannot) // a store without shards
 	_, err = Do(ctx, c, ShardOf{"b"})
 	wantKind(t, err, mailbox.Cannot)
 	if _, err := Do(ctx, c, BackUp{Folder: filepath.Join(t.TempDir(), "copy"), Keep: 1}); err != nil {
@@ -237,7 +241,7 @@ func testMail(t *testing.T, c *Service) {
 	ctx := t.Context()
 	_, err := c.Mail(ctx, "nobody")
 	wantKind(t, err, mailbox.NonExistent)
-	m, err := c.Mail(ctx, "b")
+	m, err := c.Mail(ctx, "alice@example.org")
 	if err != nil {
 		t.Fatal(err)
 	}

@@ -23,11 +23,20 @@ func (s *Service) bridged(name string) (string, bool) {
 	return name, err == nil && s.Grants.Serves(name)
 }
 
-// addBridgedUser gives a user of a backend with login = "oauth" the record in the store that holds
-// the app passwords. For all other users it does nothing.
+// routeOf returns the normalised form of a name, and its route. An invalid name has the zero route.
+func (s *Service) routeOf(name string) (string, LoginRoute) {
+	name, err := s.Names.Normalize(name)
+	if err != nil {
+		return "", LoginRoute{}
+	}
+	return name, s.loginRoute(name)
+}
+
+// addBridgedUser gives a user of a backend that takes app passwords the record in the store that holds
+// them. For all other users it does nothing.
 func (s *Service) addBridgedUser(ctx context.Context, name string) error {
-	name, bridged := s.bridged(name)
-	if !bridged {
+	name, route := s.routeOf(name)
+	if route.Bridge == auth.NoBridge {
 		return nil
 	}
 	if strings.Contains(name, "*") {
@@ -43,7 +52,7 @@ func (s *Service) addBridgedUser(ctx context.Context, name string) error {
 	}
 	if err == nil && u.Name != name {
 		text := "this is an alias of " + u.Name +
-			`, but in an [[upstream]] with login = "oauth" each name is a mailbox of its own: remove the alias`
+			`, but for the app passwords of an [[upstream]] each name is a mailbox of its own: remove the alias`
 		return &mailbox.Error{Kind: mailbox.Cannot, Op: "add user " + name, Text: text}
 	}
 	return err
@@ -52,12 +61,14 @@ func (s *Service) addBridgedUser(ctx context.Context, name string) error {
 // unprovenMailbox returns a warning if nothing shows that Starling can open a user's mailbox, as after
 // a slip in the name. It is empty for users of other backends or the store.
 func (s *Service) unprovenMailbox(ctx context.Context, name string) string {
-	name, bridged := s.bridged(name)
-	if !bridged {
+	name, route := s.routeOf(name)
+	if route.Bridge == auth.NoBridge {
 		return ""
 	}
-	if failure := s.Grants.Lacks(ctx, name); failure != nil {
-		return fmt.Sprintf("The password of %s does not work yet: %v. %s", name, failure, failure.Remedy())
+	if route.Bridge == auth.OAuthBridge {
+		if failure := s.Grants.Lacks(ctx, name); failure != nil {
+			return fmt.Sprintf("The password of %s does not work yet: %v. %s", name, failure, failure.Remedy())
+		}
 	}
 	_, err := s.Store.User(ctx, name)
 	if mailbox.KindOf(err) == mailbox.NonExistent {
@@ -87,7 +98,15 @@ func (s *Service) refuseNewName(from, to string) error {
 	if from == to {
 		return nil
 	}
-	return s.refuseBridged("rename user", "opens the mailbox of the name: add a new user with new app passwords instead", from, to)
+	const reason = "opens the mailbox of the name: add a new user with new app passwords instead"
+	for _, name := range []string{from, to} {
+		name, route := s.routeOf(name)
+		if route.Bridge == auth.MasterAllow || route.Bridge == auth.MasterRequire {
+			text := name + " is in an [[upstream]] with app_passwords, which " + reason
+			return &mailbox.Error{Kind: mailbox.Cannot, Op: "rename user", Text: text}
+		}
+	}
+	return s.refuseBridged("rename user", reason, from, to)
 }
 
 // userWithMail is like userByName, for operations on the mail in the store.

@@ -12,7 +12,8 @@ import (
 )
 
 // loggedFields are the names in routes, and the values of the tag log, that LogCommands writes.
-var loggedFields = []string{"user", "new_name", "address", "session", "name", "group", "fingerprint", "server", "delegate"}
+var loggedFields = []string{"user", "new_name", "address", "session", "name", "group", "fingerprint", "server", "delegate",
+	"grantee", "removed", "added"}
 
 // LogCommands returns a handler that calls h, the result of NewHandler, and logs each command that
 // changes something or reads mail. docs/reference/logs.md describes the lines. The ConnContext of the

@@ -86,6 +86,8 @@ type Connection struct {
 	User    string `json:"user"`
 	Agent   string `json:"agent,omitempty"` // the administrator who has logged in for User
 	Address string `json:"address"`
+	// AppPassword is the name of the app password with which the client has logged in.
+	AppPassword string `json:"app_password,omitempty"`
 	// Protocol is pop3, managesieve or submission; empty for IMAP.
 	Protocol string    `json:"protocol,omitempty"`
 	Client   string    `json:"client,omitempty"` // name and version, if the client has sent them

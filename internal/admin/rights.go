@@ -20,9 +20,9 @@ type MailboxRights struct {
 // A RightsChange is a mailbox.RightsChange with names and letters.
 type RightsChange struct {
 	Mailbox string `json:"mailbox" log:"name"`
-	Who     string `json:"who"` // user or group
-	Remove  string `json:"remove,omitempty"`
-	Add     string `json:"add,omitempty"`
+	Who     string `json:"who" log:"grantee"` // user or group
+	Remove  string `json:"remove,omitempty" log:"removed"`
+	Add     string `json:"add,omitempty" log:"added"`
 }
 
 // A UserGroup is a group with its members.

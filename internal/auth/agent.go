@@ -36,7 +36,7 @@ func (a *Authenticator) actFor(ctx context.Context, u mailbox.User, identity str
 	}
 	user, err := a.o.Users.User(ctx, name) // also a user who has left a source of users
 	switch {
-	case mailbox.KindOf(err) == mailbox.NonExistent, err == nil && (user.Admin || a.isBridged(user.Name)):
+	case mailbox.KindOf(err) == mailbox.NonExistent, err == nil && (user.Admin || a.hasOAuthBridge(user.Name)):
 		return mailbox.User{}, errMayNotAct
 	case err != nil:
 		return mailbox.User{}, err

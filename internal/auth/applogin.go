@@ -26,11 +26,19 @@ func (a *Authenticator) verifyAppPassword(ctx context.Context, r request) (u mai
 	if mailbox.KindOf(err) == mailbox.Unavailable && a.hasAppPassword(ctx, r.name, hash) {
 		return mailbox.User{}, "", true, err // a source would call it a wrong password
 	}
-	_, bridged := findAppPassword(u, bridgedMark+hash)
-	if bridged && !a.isBridged(u.Name) {
-		return mailbox.User{}, "", true, errNoBridge
+	if _, forOAuth := findAppPassword(u, oauthMark+hash); forOAuth && !a.hasOAuthBridge(u.Name) {
+		return mailbox.User{}, "", true, errNoOAuthBridge
 	}
 	p, issued := findAppPassword(u, hash)
+	if migrated, forMaster := findAppPassword(u, masterMark+hash); forMaster {
+		if a.isUpstream(u.Name) { // the login has a local alias
+			return mailbox.User{}, "", false, nil
+		}
+		if err := a.checkMigrated(ctx, u); err != nil {
+			return mailbox.User{}, "", true, err
+		}
+		p, issued = migrated, true
+	}
 	if err != nil || !issued {
 		return mailbox.User{}, "", false, nil // the caller looks for the user again, and reports the error
 	}
@@ -67,7 +75,8 @@ func (a *Authenticator) checkSourceHash(ctx context.Context, u mailbox.User, p m
 func (a *Authenticator) hasAppPassword(ctx context.Context, name, hash string) bool {
 	u, err := a.o.Users.User(ctx, name)
 	_, issued := findAppPassword(u, hash)
-	return err == nil && issued
+	_, migrated := findAppPassword(u, masterMark+hash)
+	return err == nil && (issued || migrated)
 }
 
 func findAppPassword(u mailbox.User, hash string) (mailbox.AppPassword, bool) {
@@ -87,12 +96,17 @@ func (a *Authenticator) useAppPassword(
 	p mailbox.AppPassword,
 ) (_ mailbox.User, reason string, err error) {
 	protocol := ProtocolIMAP
-	if r.Protocol == ProtocolSMTP {
+	switch {
+	case r.Protocol == ProtocolSMTP:
 		protocol = ProtocolSMTP
+	case IsReadOnly(&p) && r.EnforcesReadOnly:
+		protocol = ProtocolIMAPRead
 	}
 	switch {
 	case len(p.Protocols) > 0 && !slices.Contains(p.Protocols, protocol):
 		return a.refuse(ctx, r.Password, "app-password-protocol")
+	case protocol == ProtocolIMAPRead && a.mayBeFilterServer(r):
+		return a.refuse(ctx, r.Password, "app-password-loopback")
 	case !permits(p.From, r.remote):
 		return a.refuse(ctx, r.Password, "app-password-address")
 	case !permits(u.From, r.remote):
@@ -107,6 +121,13 @@ func (a *Authenticator) useAppPassword(
 	// The server ends a connection when the hash in Password is no longer valid: here, when the app
 	// password is revoked.
 	u.Password = p.Hash
+	u.AppPassword = &p
 	u.Admin = false // a stolen phone must not give access to the mail of others
 	return u, "", nil
+}
+
+// mayBeFilterServer reports whether a login may come from the Dovecot of "imapd setup --sieve". It checks the
+// passwords for POP3 and ManageSieve by IMAP, and then opens the mail with an administrator's full rights.
+func (a *Authenticator) mayBeFilterServer(r request) bool {
+	return a.o.AdminLogin && (r.remote.Unmap().IsLoopback() || r.Peer.Unmap().IsLoopback())
 }

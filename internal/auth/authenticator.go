@@ -58,10 +58,10 @@ type Options struct {
 	Renew func(ctx context.Context, name, old, renewed string) error
 	// Upstreams verify the logins of users whose mail is on other servers; nil if there are none.
 	Upstreams Upstreams
-	// Bridged reports whether Upstreams opens the mail of the user with this normalised name by its
-	// own OAuth tokens. Such a user has only the app passwords in Users, and Upstreams.Verify is called
-	// after one has matched (Credentials.AppPasswordVerified). Nil: there are no such users.
-	Bridged func(name string) bool
+	// Bridge tells whether the user with this normalised name has app passwords in Users for the mail on a
+	// backend. Upstreams.Verify is called after one has matched (Credentials.AppPasswordVerified). Nil:
+	// there are no such users.
+	Bridge func(name string) Bridge
 	// Tokens verify the OAuth 2.0 tokens of users in the store; nil: these users cannot log in with
 	// tokens.
 	Tokens Tokens
@@ -304,8 +304,8 @@ func (a *Authenticator) check(ctx context.Context, r request, verify Verifier) (
 		}
 	}
 	u, reason, err = a.checkLocal(ctx, r)
-	if err == nil && a.isBridged(u.Name) { // reached by an alias or a token, but the mail is not here
-		return a.refuse(ctx, r.Password, "no-app-password")
+	if err == nil && a.hasOAuthBridge(u.Name) { // reached by an alias or a token, but the mail is not here
+		return a.refuse(ctx, r.Password, reasonNoAppPassword)
 	}
 	return u, reason, err
 }
@@ -319,8 +319,8 @@ func (a *Authenticator) checkUpstream(ctx context.Context, r request, verify Ver
 	if verify == nil {
 		verify = a.o.Upstreams.Verify
 	}
-	if !r.hasToken() && a.isBridged(r.name) {
-		return a.verifyBridged(ctx, r, verify)
+	if bridge := a.bridgeOf(r.name); bridge != NoBridge && !r.hasToken() {
+		return a.verifyBridged(ctx, r, bridge, verify)
 	}
 	u, err := verify(ctx, r.remote, r.name, r.Credentials)
 	return u, "upstream", err

@@ -4,74 +4,187 @@ import (
 	"context"
 	"crypto/rand"
 	"errors"
+	"fmt"
 	"slices"
 	"strings"
 
 	"github.com/starling-mail/starling/mailbox"
 )
 
-// A bridged user has mail on a backend that Starling opens with its own OAuth tokens. The backend
-// cannot check the client, so only an app password of the user with exactly this name is accepted.
+// A bridged user has mail on a backend that Starling opens with credentials of its own: OAuth tokens, or
+// a master user. The backend cannot check the client then, so only an app password of the user with
+// exactly this name is accepted for that.
+
+// A Bridge tells which passwords the users of a backend have.
+type Bridge int
+
+// The values of Bridge.
+const (
+	NoBridge      Bridge = iota // only their own, which the backend checks
+	OAuthBridge                 // only app passwords; Starling logs in with OAuth tokens
+	MasterAllow                 // their own, and app passwords for which Starling logs in as a master user
+	MasterRequire               // only such app passwords
+)
+
+// These marks begin the hashes of app passwords for a backend. So those of a local user never open mail on a
+// backend, and no release opens the user's empty account in the store with these.
+const (
+	oauthMark  = "oauth:"
+	masterMark = "master:"
+)
+
+func (b Bridge) mark() string {
+	if b == OAuthBridge {
+		return oauthMark
+	}
+	return masterMark
+}
+
+// NewPassword returns a new app password for a bridged user, and its hash for Service.AddAppPassword.
+func (b Bridge) NewPassword() (password, hash string) {
+	password, hash = AppPasswordFrom(rand.Text())
+	return password, b.mark() + hash
+}
 
 // The refusals of a bridged user's password. They depend only on its form, so they do not show which
 // users exist.
 const (
-	wrongAppPassword = "wrong user name or app password: this server uses OAuth, " +
-		"and accepts only the app passwords that its administrator has issued"
-	noAppPassword = "this server uses OAuth, and does not accept the account's own password: " +
-		"ask its administrator for an app password"
+	wrongAppPassword = "wrong user name or app password: this server%s accepts only the app passwords that its administrator has issued"
+	noAppPassword    = "this server%s does not accept the account's own password: ask its administrator for an app password"
 )
 
-// bridgedMark begins the hashes of bridged users' app passwords. So these never open the user's empty
-// account in the store, in any version, and those of a local user never open mail on a backend.
-const bridgedMark = "oauth:"
-
-// NewBridgedPassword returns a new app password for a bridged user, and its hash for
-// Service.AddAppPassword.
-func NewBridgedPassword() (password, hash string) {
-	password, hash = AppPasswordFrom(rand.Text())
-	return password, bridgedMark + hash
+// refusal gives ErrCredentials one of these texts for the client.
+func (b Bridge) refusal(err error, code, format string) error {
+	if !errors.Is(err, ErrCredentials) || b == MasterAllow {
+		return err
+	}
+	reason := ""
+	if b == OAuthBridge {
+		reason = " uses OAuth, and"
+	}
+	return &RefusedError{Err: err, Code: code, Text: fmt.Sprintf(format, reason)}
 }
 
-// OnlyBridged reports whether a user of the store has passwords, and all are for a backend.
-func OnlyBridged(u mailbox.User) bool {
-	isLocal := func(p mailbox.AppPassword) bool { return !strings.HasPrefix(p.Hash, bridgedMark) }
-	return !u.HasPassword() && len(u.AppPasswords) > 0 && !slices.ContainsFunc(u.AppPasswords, isLocal)
+// OnlyBridged reports whether a user of the store has passwords, but none with which to read its mail.
+// hasSource means that a login source may have the user.
+func OnlyBridged(u mailbox.User, hasSource bool) bool {
+	opensStore := func(p mailbox.AppPassword) bool {
+		if strings.HasPrefix(p.Hash, masterMark) {
+			return hasSource
+		}
+		return !strings.HasPrefix(p.Hash, oauthMark)
+	}
+	return !u.HasPassword() && len(u.AppPasswords) > 0 && !slices.ContainsFunc(u.AppPasswords, opensStore)
 }
 
-// errNoBridge refuses the right app password of a user who is no longer bridged. It is temporary,
+// These errors reject the right app password of a user who is no longer bridged. They are temporary,
 // because a slip in the configuration is the likely cause.
-var errNoBridge = &mailbox.Error{Kind: mailbox.Unavailable, Op: "login",
-	Text: `this app password is for an [[upstream]] with login = "oauth", but none has this user now`}
+var (
+	errNoOAuthBridge = &mailbox.Error{Kind: mailbox.Unavailable, Op: "login",
+		Text: `this app password is for an [[upstream]] with login = "oauth", but none has this user now`}
+	errNoMasterBridge = &mailbox.Error{Kind: mailbox.Unavailable, Op: "login",
+		Text: "this app password is for an [[upstream]] with app_passwords, but none has this user now"}
+)
+
+// checkMigrated returns nil if the app passwords for a backend's master user may open a user's account
+// in the store. As for a migration, the user needs a password there, or in a source.
+func (a *Authenticator) checkMigrated(ctx context.Context, u mailbox.User) error {
+	if u.HasPassword() {
+		return nil
+	}
+	if a.o.Sources == nil {
+		return errNoMasterBridge
+	}
+	p, err := a.o.Sources.PasswordOf(ctx, u.Name, false)
+	if err == nil && p.Source == "" {
+		return errNoMasterBridge
+	}
+	return err
+}
 
 // AppPasswordVerified reports whether an Authenticator has verified an app password of a bridged
-// user (Options.Bridged). Password is empty then.
+// user (Options.Bridge). Password is empty then.
 func (c Credentials) AppPasswordVerified() bool { return c.appPasswordVerified }
 
-func (a *Authenticator) isBridged(name string) bool {
-	return a.o.Bridged != nil && name != "" && a.o.Bridged(name)
+func (a *Authenticator) bridgeOf(name string) Bridge {
+	if a.o.Bridge == nil || name == "" {
+		return NoBridge
+	}
+	return a.o.Bridge(name)
 }
 
-// verifyBridged checks the app password of a bridged user, and only then calls verify. The result
-// has the hash of the app password.
-func (a *Authenticator) verifyBridged(ctx context.Context, r request, verify Verifier) (mailbox.User, string, error) {
-	hash, wellFormed := hashAppPassword(r.Password)
-	if !wellFormed && !resemblesAppPassword(r.Password) {
-		_, reason, err := a.refuse(ctx, r.Password, "no-app-password")
-		return mailbox.User{}, reason, explain(err, "ALERT", noAppPassword)
+func (a *Authenticator) hasOAuthBridge(name string) bool { return a.bridgeOf(name) == OAuthBridge }
+
+// verifyBridged checks the password of a bridged user. It calls verify after an app password has matched, and
+// with MasterAllow for all other passwords.
+func (a *Authenticator) verifyBridged(ctx context.Context, r request, bridge Bridge, verify Verifier) (mailbox.User, string, error) {
+	u, p, reason, err := a.findIssued(ctx, r, bridge)
+	switch {
+	case err != nil: // the backend would call an app password wrong
+		return mailbox.User{}, "", err
+	case reason != "" && bridge == MasterAllow:
+		u, err = verify(ctx, r.remote, r.name, r.Credentials)
+		return u, "upstream", err
+	case reason == reasonNoAppPassword:
+		_, reason, err = a.refuse(ctx, r.Password, reason)
+		return mailbox.User{}, reason, bridge.refusal(err, "ALERT", noAppPassword)
+	case reason != "":
+		_, reason, err = a.refuse(ctx, r.Password, reason)
+	default:
+		_, reason, err = a.useAppPassword(ctx, r, u, p)
 	}
-	reason, err := a.checkIssued(ctx, r, hash)
 	if err != nil {
-		return mailbox.User{}, reason, explain(err, "AUTHENTICATIONFAILED", wrongAppPassword)
+		return mailbox.User{}, reason, bridge.refusal(err, "AUTHENTICATIONFAILED", wrongAppPassword)
+	}
+	u, err = openBridged(ctx, r, bridge, verify)
+	if err != nil {
+		return mailbox.User{}, "upstream", err
+	}
+	u.Password = p.Hash
+	u.AppPassword = &p
+	return u, "", nil
+}
+
+const reasonNoAppPassword = "no-app-password"
+
+// findIssued returns the user and the app password of a login. If there is no such password, it returns
+// the reason for the log instead.
+func (a *Authenticator) findIssued(ctx context.Context, r request, bridge Bridge) (u mailbox.User, p mailbox.AppPassword, reason string, err error) {
+	hash, wellFormed := hashAppPassword(r.Password)
+	if !wellFormed && (bridge == MasterAllow || !resemblesAppPassword(r.Password)) {
+		return u, p, reasonNoAppPassword, nil
+	}
+	u, err = a.o.Users.User(ctx, r.name)
+	if err != nil && mailbox.KindOf(err) != mailbox.NonExistent {
+		return u, p, "", err
+	}
+	if err != nil || u.Name != r.name { // an alias would open another mailbox than its user's
+		return u, p, "unknown-user", nil
+	}
+	p, issued := findAppPassword(u, bridge.mark()+hash)
+	if !issued {
+		return u, p, "wrong-password", nil
+	}
+	return u, p, "", nil
+}
+
+// openBridged calls verify for a client whose app password has matched.
+func openBridged(ctx context.Context, r request, bridge Bridge, verify Verifier) (mailbox.User, error) {
+	if r.Identity != "" && r.Identity != r.name {
+		return mailbox.User{}, errMayNotAct
 	}
 	r.Password = ""
 	r.appPasswordVerified = true
 	u, err := verify(ctx, r.remote, r.name, r.Credentials)
-	if err != nil {
-		return mailbox.User{}, "upstream", err
+	switch {
+	case bridge == OAuthBridge:
+	case mailbox.KindOf(err) == mailbox.NoPerm: // the master user is right, but the backend has locked the user
+		err = fmt.Errorf("%w: %v", ErrDisabled, err)
+	case errors.Is(err, ErrCredentials):
+		// Devices must neither forget their passwords, nor count as guessing. %v drops ErrCredentials.
+		err = &mailbox.Error{Kind: mailbox.Unavailable, Op: "login", Err: fmt.Errorf("the backend rejects the master user: %v", err)}
 	}
-	u.Password = bridgedMark + hash
-	return u, "", nil
+	return u, err
 }
 
 // resemblesAppPassword reports whether a password is probably an app password with a slip of the
@@ -90,36 +203,9 @@ func resemblesAppPassword(password string) bool {
 	return appPasswordLen-slips <= length && length <= appPasswordLen+slips
 }
 
-// checkIssued returns nil if the store has an app password with this hash, and it allows the login.
-// The hash of a malformed password is empty.
-func (a *Authenticator) checkIssued(ctx context.Context, r request, hash string) (reason string, err error) {
-	u, err := a.o.Users.User(ctx, r.name)
-	if err != nil && mailbox.KindOf(err) != mailbox.NonExistent {
-		return "", err
-	}
-	p, issued := findAppPassword(u, bridgedMark+hash)
-	switch {
-	case err != nil, u.Name != r.name: // an alias would open another mailbox than its user's
-		_, reason, err = a.refuse(ctx, r.Password, "unknown-user")
-	case !issued:
-		_, reason, err = a.refuse(ctx, r.Password, "wrong-password")
-	default:
-		_, reason, err = a.useAppPassword(ctx, r, u, p)
-	}
-	return reason, err
-}
-
-// explain gives ErrCredentials a text for the client.
-func explain(err error, code, text string) error {
-	if !errors.Is(err, ErrCredentials) {
-		return err
-	}
-	return &RefusedError{Err: err, Code: code, Text: text}
-}
-
 // lacksToken reports whether the login of a bridged user has failed because Starling's own token does
 // not work, for a reason that an administrator must look at.
 func (a *Authenticator) lacksToken(name string, err error) bool {
 	e, ok := errors.AsType[*mailbox.Error](err)
-	return ok && e.Code == "ALERT" && a.isBridged(name)
+	return ok && e.Code == "ALERT" && a.hasOAuthBridge(name)
 }

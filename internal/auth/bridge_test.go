@@ -17,10 +17,22 @@ func (brokenDirectory) User(context.Context, string) (mailbox.User, error) {
 	return mailbox.User{}, &mailbox.Error{Kind: mailbox.Unavailable}
 }
 
+// bridgeTo returns an Options.Bridge that gives all users of the backends the same bridge.
+func bridgeTo(backends Upstreams, bridge Bridge) func(name string) Bridge {
+	return func(name string) Bridge {
+		if backends.Serves(name) {
+			return bridge
+		}
+		return NoBridge
+	}
+}
+
 func TestBridgedLogin(t *testing.T) {
 	const ada, own = "ada@far.example", "own password"
+	const noAppPassword = "uses OAuth, and does not accept the account's own password"
+	const wrongAppPassword = "wrong user name or app password: this server uses OAuth, and accepts only"
 	up, store := &fakeUpstreams{account: mailbox.NewAccountID()}, &fakeStore{users: map[string]mailbox.User{}}
-	o := Options{Users: store, Names: newTestNames(t), Hasher: newTestHasher(t), Upstreams: up, Bridged: up.Serves, AdminLogin: true,
+	o := Options{Users: store, Names: newTestNames(t), Hasher: newTestHasher(t), Upstreams: up, Bridge: bridgeTo(up, OAuthBridge), AdminLogin: true,
 		Throttle: ThrottleOptions{Disabled: true}}
 	a, accounts := New(o), NewService(store, o.Names, o.Hasher)
 	for _, u := range []NewUser{{Name: ada, Aliases: []string{"alias@far.example", "near@example.org"}}, {Name: "bob@far.example"}, {Name: "root", Admin: true}} {
@@ -31,7 +43,7 @@ func TestBridgedLogin(t *testing.T) {
 	}
 	issue := func(p mailbox.AppPassword) string {
 		var password string
-		password, p.Hash = NewBridgedPassword()
+		password, p.Hash = OAuthBridge.NewPassword()
 		if _, err := accounts.AddAppPassword(t.Context(), ada, p); err != nil {
 			t.Fatal(err)
 		}
@@ -90,8 +102,8 @@ func TestBridgedLogin(t *testing.T) {
 		t.Errorf("a revoked grant: %v", err)
 	}
 	withoutUpstream := o
-	withoutUpstream.Upstreams, withoutUpstream.Bridged = nil, nil
-	if _, err := New(withoutUpstream).Login(t.Context(), testRemote, ada, phone); err != errNoBridge {
+	withoutUpstream.Upstreams, withoutUpstream.Bridge = nil, nil
+	if _, err := New(withoutUpstream).Login(t.Context(), testRemote, ada, phone); err != errNoOAuthBridge {
 		t.Errorf("without the upstream: %v", err)
 	}
 	if err := accounts.Disable(t.Context(), ada); err != nil {
@@ -127,20 +139,27 @@ func TestResemblance(t *testing.T) {
 }
 
 func TestOnlyBridged(t *testing.T) {
-	_, hash := NewBridgedPassword()
-	bridged := mailbox.AppPassword{Hash: hash}
-	local := mailbox.AppPassword{Hash: strings.TrimPrefix(hash, bridgedMark)}
+	oauth := mailbox.AppPassword{Hash: oauthMark + "0123"}
+	master := mailbox.AppPassword{Hash: masterMark + "0123"}
+	local := mailbox.AppPassword{Hash: "0123"}
 	for _, c := range []struct {
-		user mailbox.User
-		want bool
+		passwords []mailbox.AppPassword
+		own       string
+		hasSource bool
+		want      bool
 	}{
-		{mailbox.User{}, false},
-		{mailbox.User{AppPasswords: []mailbox.AppPassword{bridged}}, true},
-		{mailbox.User{AppPasswords: []mailbox.AppPassword{bridged, local}}, false},
-		{mailbox.User{AppPasswords: []mailbox.AppPassword{bridged}, Password: reference}, false},
+		{want: false},
+		{passwords: []mailbox.AppPassword{oauth}, want: true},
+		{passwords: []mailbox.AppPassword{oauth}, hasSource: true, want: true},
+		{passwords: []mailbox.AppPassword{oauth, local}, want: false},
+		{passwords: []mailbox.AppPassword{oauth}, own: reference, want: false},
+		{passwords: []mailbox.AppPassword{master}, want: true},
+		{passwords: []mailbox.AppPassword{master}, hasSource: true, want: false},
+		{passwords: []mailbox.AppPassword{master}, own: reference, want: false},
 	} {
-		if got := OnlyBridged(c.user); got != c.want {
-			t.Errorf("%+v: got %v, want %v", c.user.AppPasswords, got, c.want)
+		u := mailbox.User{AppPasswords: c.passwords, Password: c.own}
+		if got := OnlyBridged(u, c.hasSource); got != c.want {
+			t.Errorf("%+v: got %v", c, got)
 		}
 	}
 }

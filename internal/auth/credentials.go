@@ -29,6 +29,9 @@ type Credentials struct {
 	Attempt int
 	// Peer is the address of a webmail server that has reported the client's address; otherwise zero.
 	Peer netip.Addr
+	// EnforcesReadOnly means that the caller lets the client change nothing if the AppPassword of the
+	// login's result is read-only. Without it, such passwords are rejected.
+	EnforcesReadOnly bool
 
 	appPasswordVerified bool
 }

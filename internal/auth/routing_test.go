@@ -27,7 +27,7 @@ func TestInvalidNameReachesNobody(t *testing.T) {
 	sources := new(fakeSources)
 	s := newTestServer(t, func(o *Options) {
 		o.Upstreams = backend
-		o.Bridged = backend.Serves
+		o.Bridge = bridgeTo(backend, OAuthBridge)
 		o.Sources = sources
 	})
 	appPassword, _ := AppPasswordFrom("any text")
@@ -145,10 +145,10 @@ func TestOutagesOfBridgedUsers(t *testing.T) {
 	backend := &fakeUpstreams{err: errOutage}
 	s := newTestServer(t, func(o *Options) {
 		o.Upstreams = backend
-		o.Bridged = backend.Serves
+		o.Bridge = bridgeTo(backend, OAuthBridge)
 	})
 	succeed(t, second(s.Add(t.Context(), NewUser{Name: ada})))
-	password, hash := NewBridgedPassword()
+	password, hash := OAuthBridge.NewPassword()
 	succeed(t, second(s.AddAppPassword(t.Context(), ada, mailbox.AppPassword{Name: "phone", Hash: hash})))
 	for _, store := range []error{nil, errOutage} {
 		s.store.fail = store

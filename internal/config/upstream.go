@@ -92,6 +92,11 @@ type Upstream struct {
 	// in the account. `oauth` accepts only app passwords that Starling has issued, and connects
 	// with tokens from `upstream.oauth`.
 	Login string `toml:"login" default:"pass" oneof:"pass master oauth"`
+	// Whether users can log in with app passwords that an administrator has issued, for which Starling
+	// opens their accounts as `master_user`. `allow` accepts them besides the backend's passwords, and
+	// `require` instead of those. This needs Dovecot, `login = "master"` and a store, and excludes
+	// `lookup`. See docs/guides/access.md.
+	AppPasswords string `toml:"app_passwords" default:"off" oneof:"off allow require"`
 	// The name of a backend account that may log in on behalf of any user.
 	MasterUser string `toml:"master_user"`
 	// The password of `master_user`.
@@ -222,6 +227,17 @@ const (
 	LoginMaster = "master" // as a master user, after the client's password was verified
 	LoginOAuth  = "oauth"  // with the account's token, after the client's app password was verified
 )
+
+// The values of Upstream.AppPasswords other than "off".
+const (
+	AppPasswordsAllow   = "allow"
+	AppPasswordsRequire = "require"
+)
+
+// MasterAppPasswords reports whether app passwords open the backend's accounts through its master user.
+func (u *Upstream) MasterAppPasswords() bool {
+	return u.AppPasswords == AppPasswordsAllow || u.AppPasswords == AppPasswordsRequire
+}
 
 // The values of Upstream.MasterStyle: how the master user names the user to act for.
 const (

@@ -176,3 +176,24 @@ func TestLookup(t *testing.T) {
 		}
 	}
 }
+
+func TestAppPasswords(t *testing.T) {
+	const upstream = "[[upstream]]\nname = 'a'\nusers = ['*']\naddress = 'a'\n"
+	const master = "login = 'master'\nmaster_user = 'm'\nmaster_password = 'secret'\n"
+	const allow = "app_passwords = 'allow'\n"
+	const source = "[[auth.source]]\nname = 'places'\nkind = 'passwd-file'\nfile = '/users'\n"
+	for text, want := range map[string]string{
+		upstream + "app_passwords = 'off'":                       "",
+		upstream + master + allow:                                "",
+		upstream + master + "app_passwords = 'require'":          "",
+		upstream + master + "app_passwords = 'yes'":              "allowed",
+		upstream + allow:                                         `app_passwords: needs login = "master"`,
+		"store.kind = 'none'\n" + upstream + master + allow:      "app_passwords: needs a store",
+		source + upstream + master + allow + "lookup = 'places'": "app_passwords: cannot be combined with lookup",
+	} {
+		_, err := Parse("f.toml", []byte(text))
+		if (err == nil) != (want == "") || !strings.Contains(fmt.Sprint(err), want) {
+			t.Errorf("%s\n%v\nwant %s", text, err, want)
+		}
+	}
+}

@@ -103,6 +103,7 @@ func (d *decoder) checkUpstreams(c *Config) {
 		}
 		d.checkUpstream(key, u)
 		d.checkUpstreamOAuth(c, key, u)
+		d.checkAppPasswords(c, key+".app_passwords", u)
 		if u.Lookup != "" && u.Login != LoginOAuth {
 			d.checkLookup(c, key, u)
 		}
@@ -258,4 +259,20 @@ func (d *decoder) checkUpstream(key string, u *Upstream) {
 	d.checkChoices(key+".tokens", u.Tokens, TokenXOAuth2, TokenOAuthBearer)
 	d.checkChoices(key+".send_proxy", u.SendProxy, ProtocolIMAP, ProtocolPOP3, ProtocolManageSieve, ProtocolSubmission)
 	d.ascending(key+".backoff_min", u.BackoffMin, key+".backoff_max", u.BackoffMax)
+}
+
+// checkAppPasswords reports why a backend cannot have app passwords.
+func (d *decoder) checkAppPasswords(c *Config, key string, u *Upstream) {
+	switch {
+	case !u.MasterAppPasswords():
+	case u.Login == LoginOAuth:
+		d.fault(key, `is not for login = "oauth", which always requires app passwords`)
+	case u.Login != LoginMaster:
+		d.fault(key, `needs login = "master", because Starling opens the accounts as the master user`)
+	case c.Store.Kind == StoreNone:
+		d.fault(key, "needs a store, which all nodes share; allowed: store.kind = %q for one node, or %q for a cluster",
+			StoreSQLite, StorePostgres)
+	case u.Lookup != "":
+		d.fault(key, "cannot be combined with lookup: an app password is for one name, and a lookup may give it another mailbox")
+	}
 }

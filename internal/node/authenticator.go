@@ -30,7 +30,7 @@ func (n *Node) newAuthenticator(c *config.Config, tokens auth.Tokens) *auth.Auth
 	}
 	if n.upstreams != nil {
 		o.Upstreams = n.rememberingNames(n.proxy)
-		o.Bridged = n.grants.Serves
+		o.Bridge = n.proxy.BridgeOf
 	}
 	if n.sources != nil && c.Store.Kind != config.StoreNone { // otherwise they only know the servers of backends' users
 		o.Sources = n.sources

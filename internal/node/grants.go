@@ -29,12 +29,12 @@ func (n *Node) endWithGrant(user string, why *mailbox.Error) {
 	}
 }
 
-// bridgedAccess implements push.Options.Access for a user of a backend with login = "oauth". With
-// an application's credentials, the mail of a removed user could still be read.
+// bridgedAccess implements push.Options.Access for a bridged user. With an application's
+// credentials, the mail of a removed user could still be read.
 func (n *storeStage) bridgedAccess(ctx context.Context, user string) error {
 	u, err := n.local.User(ctx, user)
-	if err == nil && u.Disabled {
-		return &mailbox.Error{Kind: mailbox.NoPerm, Op: "check user", Text: "user is disabled"}
+	if err == nil && (u.Disabled || u.Locked()) {
+		return &mailbox.Error{Kind: mailbox.NoPerm, Op: "check user", Text: "user is disabled or locked"}
 	}
 	return err
 }

@@ -21,5 +21,12 @@ func (n *storeStage) probeHazards() (list []status.Hazard) {
 			})
 		}
 	}
+	for _, backend := range n.proxy.UncheckedMasters() {
+		list = append(list, status.Hazard{
+			Kind:    status.MasterUnchecked,
+			Subject: backend,
+			Text:    "The backend " + backend + " may admit its master user for locked and removed users.",
+		})
+	}
 	return list
 }

@@ -63,9 +63,14 @@ func (n *storeStage) findUser(ctx context.Context, name string) (mailbox.User, e
 
 // sourceAccess implements push.Options.Access.
 func (n *storeStage) sourceAccess(ctx context.Context, user string) (err error) {
-	switch {
-	case n.grants.Serves(user):
+	switch bridge := n.proxy.BridgeOf(user); {
+	case bridge == auth.OAuthBridge:
 		return n.bridgedAccess(ctx, user)
+	case bridge != auth.NoBridge:
+		err = n.bridgedAccess(ctx, user)
+		if mailbox.KindOf(err) == mailbox.NonExistent { // the backend has the list of its users
+			return nil
+		}
 	case n.sources == nil:
 		return nil
 	case n.proxy.Serves(user):

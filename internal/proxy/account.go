@@ -102,8 +102,12 @@ func (p *Proxy) accountAt(ctx context.Context, u *config.Upstream, l Login) (*Ro
 	if err != nil {
 		return nil, err
 	}
-	if withGrant {
-		l.User = l.Name // an app password belongs to the normalised name
+	withMaster := usesMasterBridge(u, l)
+	loginRules := rules(u, l.Protocol)
+	if withGrant || withMaster { // an app password belongs to the whole normalised name
+		l.User = l.Name
+		loginRules.Identities = false
+		loginRules.MasterSeparator = ""
 	}
 	client := loginroute.Client{
 		Name:      l.Name,
@@ -114,7 +118,7 @@ func (p *Proxy) accountAt(ctx context.Context, u *config.Upstream, l Login) (*Ro
 		Mechanism: l.Mechanism,
 		Remote:    l.Remote,
 	}
-	a, err := rules(u, l.Protocol).Begin(client)
+	a, err := loginRules.Begin(client)
 	if err != nil {
 		return nil, authError(err)
 	}
@@ -127,6 +131,9 @@ func (p *Proxy) accountAt(ctx context.Context, u *config.Upstream, l Login) (*Ro
 	}
 	if err := a.Complete(); err != nil {
 		return nil, authError(err)
+	}
+	if withMaster { // not Verified: the backend must see a login, even of a client that only sends mail
+		a.Own = *a.Master
 	}
 
 	r.Name = a.Name

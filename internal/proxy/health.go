@@ -137,7 +137,7 @@ func (o *imapObserver) LoggedIn(loginName, agent string, err error) {
 	if !asMaster && err == nil {
 		o.server.Performed(health.IMAP, health.PasswordLogin, o.account, health.OK)
 	}
-	if asMaster && (err == nil || imapclient.LoginRefused(err)) {
+	if asMaster && (err == nil || imapclient.LoginRefused(err) && !isLockedUser(o.upstream, err)) {
 		o.server.UseMaster(masterFingerprint(o.upstream))
 		o.server.MasterLoggedIn(o.account, err)
 	}

@@ -81,7 +81,8 @@ func (p *Proxy) RefuseElsewhere(name string, u mailbox.User, err error) error {
 		text := fmt.Sprintf("the mail of this user is on the backend %q: deliver it there", up.Name)
 		return &mailbox.Error{Kind: mailbox.Cannot, Op: "recipient", Text: text, Err: lmtp.ErrElsewhere}
 	}
-	if auth.OnlyBridged(u) || p.placementOf(name).Place.Upstream() != "" { // nobody could read the mail
+	hasSource := p.o.Sources != nil && p.o.Sources.Serving(name) != ""
+	if auth.OnlyBridged(u, hasSource) || p.placementOf(name).Place.Upstream() != "" { // nobody could read the mail
 		return &mailbox.Error{Kind: mailbox.Unavailable, Op: "recipient", Text: "the backend of this user is not configured"}
 	}
 	return err

@@ -51,7 +51,7 @@ func TestNewClientSecretEndsNoClient(t *testing.T) {
 
 func TestNoDeliveryToTheRecordOfABridgedUser(t *testing.T) {
 	p := New(Options{Config: config.Default})
-	_, hash := auth.NewBridgedPassword()
+	_, hash := auth.OAuthBridge.NewPassword()
 	bridged, local := mailbox.AppPassword{Hash: hash}, mailbox.AppPassword{Hash: "0123"}
 	for i, u := range []mailbox.User{
 		{AppPasswords: []mailbox.AppPassword{bridged}},

@@ -78,9 +78,10 @@ func relayedSettings(u config.Upstream) config.Upstream {
 		u.SendProxy = nil
 	}
 
-	// Each login has the present master user. It logs in for a client only after a lookup.
+	// Each login has the present master user. It logs in for a client only after a lookup, or
+	// for an app password.
 	u.MasterPassword = ""
-	if u.Lookup == "" && u.Login != config.LoginOAuth {
+	if u.Lookup == "" && u.Login != config.LoginOAuth && !u.MasterAppPasswords() {
 		u.Login = ""
 		u.MasterUser = ""
 		u.MasterStyle = ""

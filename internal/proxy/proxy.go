@@ -67,6 +67,7 @@ type Proxy struct {
 	aliases  seenAliases
 	poolKeys poolKeys
 	probed   probedServices
+	masters  masterProbes
 	kicks    recentKicks
 	health   health.Monitor
 	checks   singleflight.Group // see checkService

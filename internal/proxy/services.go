@@ -55,6 +55,7 @@ func (p *Proxy) PassThrough(
 		return p.connectLocal(ctx, user, c, connect)
 	}
 	target.User.Password = user.Password // the session ends with the app password of a bridged user
+	target.User.AppPassword = user.AppPassword
 	return target, nil
 }
 
@@ -147,7 +148,7 @@ func (p *Proxy) setTargetCredentials(ctx context.Context, t *passthrough.Target,
 	service, _ := serviceOf(r.Upstream, l.Protocol) // Route has reported any error
 	hasToken := l.Mechanism != ""                   // the service may not accept tokens
 	separateHost := service.host != ""              // such a host may know only the master user
-	prefersMaster := r.Master != nil && (hasToken || separateHost)
+	prefersMaster := r.Master != nil && (hasToken || separateHost || l.AppPasswordVerified())
 	verified := r.Verified
 	if prefersMaster && !verified {
 		if err := p.verifyOnly(ctx, l); err != nil {

@@ -24,6 +24,8 @@ type WrongLogin struct {
 	User      string // as the server knows the user
 	Identity  string // the user to act for; may be empty
 	Mechanism string // of the token; empty for a password
+
+	master *imapclient.Auth // if set, the master user's right credentials for User; see MasterProbe
 }
 
 // Probe returns nil if try accepts w. Servers lock accounts after failed logins, so w is tried only
@@ -78,6 +80,8 @@ func (w WrongLogin) Try(ctx context.Context, u *config.Upstream, dialer *imapcli
 func (w WrongLogin) credentials(caps imap.CapSet) imapclient.Auth {
 	secret := rand.Text()
 	switch {
+	case w.master != nil:
+		return *w.master
 	case w.Mechanism != "":
 		return loginroute.Token(w.User, w.Mechanism, secret)
 	case w.Identity != "" || caps.Has("AUTH=PLAIN"):

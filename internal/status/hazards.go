@@ -13,6 +13,7 @@ const (
 
 	PasswordsUnchecked    Kind = "passwords_unchecked"
 	PasswordProbesSkipped Kind = "password_probes_skipped"
+	MasterUnchecked       Kind = "master_unchecked"
 )
 
 // A Hazard is a sign of an operator's mistake or of lost mail, which the store or the node has

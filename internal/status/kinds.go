@@ -152,6 +152,10 @@ var classes = []class{{
 	impact: "These logins get a temporary error, even with the right password.",
 	remedy: "Let the backend check passwords, or give these users a password or nologin in the lookup.",
 }, {
+	kind: MasterUnchecked, severity: Critical, section: "app-passwords-are-refused",
+	impact: "Logins with app passwords get a temporary error.",
+	remedy: `Add "result_success = continue" to Dovecot's master passdb. Other backends do not support app passwords.`,
+}, {
 	kind: PasswordProbesSkipped, severity: Warning, section: "any-password-is-accepted",
 	impact: "If the backend stops checking passwords, Starling may not notice.",
 	remedy: "Look for failed connections in the backend's log.",

@@ -29,6 +29,7 @@ var disturbs = map[Kind][]clientstage.Stage{
 	PortsExhausted:     servedStages,
 	QuorumLost:         servedStages,
 	PasswordsUnchecked: {clientstage.Login},
+	MasterUnchecked:    {clientstage.Login},
 	LoginSourceFailing: {clientstage.Login, clientstage.Delivery},
 	GrantFailing:       {clientstage.Login, clientstage.Command, clientstage.Notification},
 }

@@ -157,6 +157,13 @@ groups:
         annotations:
           summary: '{{ $labels.subject }} accepts any password, so Starling refuses these logins.'
           runbook: docs/troubleshooting.md#any-password-is-accepted
+      - alert: StarlingMasterUnchecked
+        expr: 'sum by (namespace, subject) (starling_problem{kind="master_unchecked"})'
+        for: 1m
+        labels: { severity: critical, kind: master_unchecked }
+        annotations:
+          summary: '{{ $labels.subject }} may admit its master user for locked users, so Starling refuses app passwords.'
+          runbook: docs/troubleshooting.md#app-passwords-are-refused
       - alert: StarlingPasswordProbesSkipped
         expr: 'sum by (namespace, subject) (starling_problem{kind="password_probes_skipped"})'
         for: 15m

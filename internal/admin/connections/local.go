@@ -253,6 +253,7 @@ func imapConnection(c imapserver.Connection) admin.Connection {
 		LoginID:     c.LoginID,
 		User:        c.User,
 		Agent:       c.Agent,
+		AppPassword: c.AppPassword,
 		Address:     c.Address.String(),
 		Client:      c.Client,
 		TLS:         c.TLS,
@@ -266,14 +267,15 @@ func imapConnection(c imapserver.Connection) admin.Connection {
 
 func passthroughConnection(c *passthrough.Session) admin.Connection {
 	return admin.Connection{
-		LoginID:    c.ID,
-		User:       c.User,
-		Agent:      c.Agent,
-		Address:    c.Address.String(),
-		Protocol:   string(c.Service),
-		TLS:        c.TLS,
-		Since:      c.Since,
-		Active:     c.Active(),
-		NotReading: c.NotReading(),
+		LoginID:     c.ID,
+		User:        c.User,
+		Agent:       c.Agent,
+		AppPassword: c.Login.AppPasswordName(),
+		Address:     c.Address.String(),
+		Protocol:    string(c.Service),
+		TLS:         c.TLS,
+		Since:       c.Since,
+		Active:      c.Active(),
+		NotReading:  c.NotReading(),
 	}
 }

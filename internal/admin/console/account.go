@@ -164,6 +164,8 @@ func allowedProtocols(p mailbox.AppPassword) string {
 	imap := slices.Contains(p.Protocols, auth.ProtocolIMAP)
 	smtp := slices.Contains(p.Protocols, auth.ProtocolSMTP)
 	switch {
+	case auth.IsReadOnly(&p):
+		return "read-only"
 	case imap == smtp:
 		return ""
 	case imap:

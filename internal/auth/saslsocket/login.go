@@ -76,6 +76,9 @@ func (c *conn) log(l *login) {
 	if l.authcid != "" {
 		line = line.Str("authcid", l.authcid)
 	}
+	if name := l.user.AppPasswordName(); name != "" {
+		line = line.Str("app_password", name)
+	}
 	line.Msg("login verified")
 }
 

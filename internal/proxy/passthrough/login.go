@@ -110,5 +110,8 @@ func (l *login) succeed(t *Target, mechanism string) {
 	if session.Agent != "" {
 		line = line.Str("authcid", session.Agent)
 	}
+	if name := t.User.AppPasswordName(); name != "" {
+		line = line.Str("app_password", name)
+	}
 	line.Msg("login")
 }

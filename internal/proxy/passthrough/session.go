@@ -125,6 +125,7 @@ type link struct {
 	activity       activity
 	inHello        atomic.Bool  // submission: the next reply is for EHLO
 	received, sent int64        // bytes from and to the client
+	recipients     int          // submission: accepted since the last MAIL
 	chunks         *headerCheck // submission with Target.Sender: for the message since the last MAIL
 
 	// pending is the command that waits for the first line of its answer, or nil.

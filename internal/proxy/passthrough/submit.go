@@ -147,7 +147,27 @@ func (l *link) submitCommand(answers <-chan response) error {
 	if sender != "" && name == "MAIL" && r.ok {
 		l.chunks = &headerCheck{sender: sender}
 	}
+	l.recordMail(name, line, r)
 	return l.noteReply(name, r)
+}
+
+// recordMail counts the recipients of a mail, and logs the mail when the server has accepted it. r is the last
+// reply to a command.
+func (l *link) recordMail(name, line string, r response) {
+	if !r.ok {
+		return
+	}
+	isLastChunk := (name == "BDAT" || name == "BURL") && strings.HasSuffix(strings.ToUpper(line), " LAST")
+	switch {
+	case name == "MAIL":
+		l.recipients = 0
+	case name == "RCPT":
+		l.recipients++
+	case name == "DATA", isLastChunk:
+		const maxReply = 200
+		reply := r.lines[len(r.lines)-1] // it usually has the queue ID
+		l.client.log().Int("recipients", l.recipients).Str("reply", reply[:min(len(reply), maxReply)]).Msg("mail submitted")
+	}
 }
 
 // copyMessage copies the data after DATA, up to the line with a single dot. Servers disagree whether a bare

@@ -55,6 +55,9 @@ func (k *check) wrongCredentials(ctx context.Context) {
 		return
 	}
 	try := func(w proxy.WrongLogin) error { return w.Try(ctx, u, k.dialer) }
+	if u.MasterAppPasswords() {
+		k.reportMasterProbe(try(proxy.MasterProbe(u, k.route.LoginName)))
+	}
 	if u.ProbePasswords && len(u.Tokens) > 0 && k.opts.Login.Mechanism == "" { // with a token, the check sends no other
 		wrong := proxy.WrongLogin{User: k.route.LoginName, Mechanism: strings.ToUpper(u.Tokens[0])}
 		err := wrong.Probe(u, try)
@@ -86,4 +89,14 @@ func (k *check) reportWrong(err error, noun, consequence string) {
 	case passwordprobe.Inconclusive:
 		k.say(noun, "a wrong one gets no clear answer: %v", err)
 	}
+}
+
+// reportMasterProbe reports whether a node would accept app passwords for the server.
+func (k *check) reportMasterProbe(result error) {
+	err := proxy.MasterProbeError(result)
+	if err != nil {
+		k.warn("app passwords are refused: %v (docs/guides/access.md)", err)
+		return
+	}
+	k.say("master", "is refused for a made-up user, so app passwords follow the backend's locks")
 }

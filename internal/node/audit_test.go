@@ -1,0 +1,35 @@
+package node
+
+import (
+	"testing"
+
+	"github.com/starling-mail/starling/internal/admin"
+	"github.com/starling-mail/starling/internal/testsupport/testwait"
+)
+
+// TestAuditLog: the log shows who has opened a mailbox of another user, with which password, and who has let them.
+func TestAuditLog(t *testing.T) {
+	t.Parallel()
+	s := runSite(t, "")
+	fillAccount(s)
+	administer(s, admin.AnswerOffer{User: "bob", OfferAnswer: admin.OfferAnswer{Owner: "ada", Accept: true}})
+	password := s.issue("bob", "Phone")
+	for range 2 {
+		bob := s.logInByIMAP("bob", password)
+		bob.succeed(t, "SELECT INBOX")
+		bob.succeed(t, `SELECT "Other Users/ada@example.org/Work"`)
+		bob.succeed(t, `EXAMINE "Other Users/ada@example.org/Work"`)
+	}
+	s.logInByIMAP("ada", rightPassword).succeed(t, "DELETEACL Work bob")
+	for _, line := range [][]string{
+		{`"login"`, `"user":"bob@example.org"`, `"app_password":"Phone"`},
+		{`"shared mailbox opened"`, `"user":"bob@example.org"`, `"owner":"ada@example.org"`, `"mailbox":"Work"`},
+		{`"rights changed"`, `"user":"ada@example.org"`, `"grantee":"bob@example.org"`, `"rights":"lrs"`},
+		{`"rights changed"`, `"mailbox":"Work"`, `"rights":""`},
+	} {
+		testwait.Until(t, "the log has "+line[0], func() bool { return s.lines.hasLine(line...) })
+	}
+	if n := s.lines.count("shared mailbox opened"); n != 2 {
+		t.Errorf("%d lines for two sessions", n)
+	}
+}
