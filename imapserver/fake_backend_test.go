@@ -21,6 +21,8 @@ type fakeBackend struct {
 	searcher mailstore.Searcher
 	receiver mailstore.Receiver // nil: the store
 	passer   *passer            // nil: the server knows no further commands
+
+	trackedID func(mailbox.ID) mailbox.ID // nil: the same ID
 }
 
 // A fetchSource answers FETCH.
@@ -60,7 +62,6 @@ func (fakeSelection) FirstUnseen() (number, messages uint32) { return 0, 0 }
 func (b *boundBackend) BeginSelect(bool) mailstore.Selection { return fakeSelection{b.store, b} }
 
 func (*boundBackend) Known(string, bool) (mailstore.Info, bool)                      { return mailstore.Info{}, false }
-func (*boundBackend) TrackedID(box mailbox.ID) mailbox.ID                            { return box }
 func (*boundBackend) Answer(mailbox.ID) ([]imap.Flag, bool)                          { return nil, false }
 func (*boundBackend) IsPolled(context.Context, mailbox.ID) bool                      { return false }
 func (*boundBackend) Appended(context.Context, mailbox.ID, imap.UID) *mailbox.Change { return nil }
@@ -73,6 +74,13 @@ func (*boundBackend) MayUseMaster() bool                                        
 func (*boundBackend) Alerts(cursor uint32) ([]string, uint32)                        { return nil, cursor }
 func (*boundBackend) IsOutage(string, error) bool                                    { return false }
 func (b *boundBackend) Writer(mailbox.ID) mailstore.Writer                           { return b.store }
+
+func (b *boundBackend) TrackedID(box mailbox.ID) mailbox.ID {
+	if b.trackedID == nil {
+		return box
+	}
+	return b.trackedID(box)
+}
 
 func (b *boundBackend) Poll(ctx context.Context, box mailbox.ID) (*mailbox.Change, error) {
 	s, err := b.store.Snapshot(ctx, box)

@@ -193,3 +193,48 @@ func TestDamagedHeaderFrame(t *testing.T) {
 		t.Errorf("during an outage: %q", got)
 	}
 }
+
+// TestHeaderOutlastsData: a database reuses the memory of a row for the next one.
+func TestHeaderOutlastsData(t *testing.T) {
+	rc := receiver(t, MaxInline)
+	d := mustCopy(t, rc, "", mail, nil)
+	data := []byte(mail)
+	var p mailstore.Page
+	p.Add()
+	rc.codec.NewHeaderReader(mailstore.FieldHeader).Add(&p, &Stored{Structure: d.Structure, Data: data}, d.Bytes)
+	clear(data)
+	if got := string(p.Rows[0].Header); got+"text\r\n" != mail {
+		t.Errorf("got %q", got)
+	}
+}
+
+// TestDamagedFrameWithoutChecksum: in older stores, only the table has the checksum of the first frame.
+func TestDamagedFrameWithoutChecksum(t *testing.T) {
+	rc, meter := framing(t)
+	d := mustCopy(t, rc, "", mail, nil)
+	frames, err := newFramer(strings.NewReader(mail), rc.codec)
+	if err != nil {
+		t.Fatal(err)
+	}
+	frames.started = true
+	packed, err := io.ReadAll(frames)
+	if err != nil {
+		t.Fatal(err)
+	}
+	ref, err := rc.put(t.Context(), bytes.NewReader(packed))
+	if err != nil {
+		t.Fatal(err)
+	}
+	size := binary.BigEndian.AppendUint64(nil, uint64(len(packed)))
+	old := &Stored{Structure: d.Structure, Encoding: Frames, Blob: ref.id, Data: size}
+	want := strings.TrimSuffix(mail, "text\r\n")
+	if got := headerOf(t.Context(), rc, old, d.Bytes); got != want {
+		t.Fatalf("without damage: %q", got)
+	}
+	for at := range len(want) {
+		rc.blobs = changedByte{Store: meter, at: at}
+		if got := headerOf(t.Context(), rc, old, d.Bytes); got != "" && got != want {
+			t.Errorf("with damage at byte %d: %q", at, got)
+		}
+	}
+}
