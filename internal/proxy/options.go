@@ -100,9 +100,7 @@ func (p *Proxy) StoreOptions(c *config.Config) (upstream.StoreOptions, error) {
 			Memory: int64(c.Proxy.SpoolMemory),
 			Total:  int64(c.Proxy.SpoolSize),
 		},
-		Grace:             func() time.Duration { return p.o.Config().Server.GracePeriod },
-		SizesOnDemand:     true,
-		RequireCredential: true,
+		Grace: func() time.Duration { return p.o.Config().Server.GracePeriod },
 	}
 	if out.CacheSize == 0 {
 		out.CacheSize = -1 // no cache; 0 would mean the default

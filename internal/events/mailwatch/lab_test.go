@@ -193,7 +193,7 @@ func (l *lab) node(mailboxes ...string) *Watcher { return l.nodeSince(time.Hour,
 func (l *lab) nodeSince(ago time.Duration, mailboxes ...string) *Watcher {
 	o := connpool.DefaultOptions(l.dialer())
 	o.BackoffMin, o.BackoffMax = time.Millisecond, time.Millisecond
-	store := upstream.Open(upstream.StoreOptions{RequireCredential: true, Servers: []upstream.ServerOptions{{Name: "u", Options: o}}})
+	store := upstream.Open(upstream.StoreOptions{Servers: []upstream.ServerOptions{{Name: "u", Options: o}}})
 	route := func(_ context.Context, user string, connect func(upstream.RoutedLogin) error) error {
 		if l.down.Load() {
 			return &mailbox.Error{Kind: mailbox.Unavailable, Op: "connect"}

@@ -147,8 +147,7 @@ func (s *Single) Gone(ctx context.Context, m newmail.Mail) bool {
 func (s *Single) openStore() *upstream.Store {
 	server := upstream.ServerOptions{Name: s.Dialer.Addr, Options: connpool.DefaultOptions(s.Dialer)}
 	server.MaxConnections = 1 // servers allow a user few, and the user's own clients need them
-	discard := func([]mailbox.Event) {}
-	return upstream.Open(upstream.StoreOptions{Servers: []upstream.ServerOptions{server}, Publish: discard, Here: discard})
+	return upstream.Open(upstream.StoreOptions{Servers: []upstream.ServerOptions{server}})
 }
 
 // route implements Options.Route. It tries once more if Renew has new credentials.

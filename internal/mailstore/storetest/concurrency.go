@@ -4,6 +4,7 @@ import (
 	"bytes"
 	"context"
 	"io"
+	"slices"
 	"sync"
 	"time"
 
@@ -138,9 +139,13 @@ func testClosed(f *fixture) {
 }
 
 // testMissing calls every method with mailboxes and accounts that do not exist. The errors are of
-// kind NonExistent, and no event is published.
+// kind NonExistent, and no event is published. On another server, an unknown account is one whose
+// login has ended, which is a temporary error.
 func testMissing(f *fixture) {
+	f.account()
+	before := f.told.count()
 	box, a := mailbox.NewID(), mailbox.NewAccountID()
+	takeAccount := []string{"List", "Lookup", "Create", "Delete", "Rename", "Subscribe", "Quota"}
 	d := f.receive(f.mail(100))
 	defer d.Discard()
 	for name, call := range map[string]func() error{
@@ -169,11 +174,15 @@ func testMissing(f *fixture) {
 		"SetQuota":     func() error { return f.store.SetQuota(f.ctx, a, nil) },
 		"RecountQuota": func() error { _, _, err := f.store.RecountQuota(f.ctx, a, false); return err },
 	} {
-		if err := call(); mailbox.KindOf(err) != mailbox.NonExistent {
+		want := mailbox.NonExistent
+		if f.traits.OnUpstream() && slices.Contains(takeAccount, name) {
+			want = mailbox.Unavailable
+		}
+		if err := call(); mailbox.KindOf(err) != want {
 			f.Errorf("%s with a missing mailbox or account: %v", name, err)
 		}
 	}
-	f.events(0)
+	f.events(before)
 }
 
 // testLarge adds, changes, copies, moves and removes messages of a mailbox with 20,000 messages. The

@@ -63,7 +63,7 @@ func testCopy(f *fixture) {
 	_, stranger := f.inbox()
 	n = f.told.count()
 	_, err = f.store.Copy(f.ctx, dst.ID, stranger, span(1, 1))
-	f.kind(err, mailbox.Cannot)
+	f.kind(err, f.foreignMailboxError())
 	if !f.gives(OwnQuotas) {
 		return
 	}

@@ -24,7 +24,8 @@ func testCreate(f *fixture) {
 	f.kind(err, mailbox.AlreadyExists)
 	_, err = f.store.Lookup(f.ctx, a, "Work") // parents are not created
 	f.kind(err, mailbox.NonExistent)
-	_, err = f.store.Lookup(f.ctx, f.account(), "Work/2026")
+	other := f.account()
+	_, err = f.store.Lookup(f.as(other), other, "Work/2026")
 	f.kind(err, mailbox.NonExistent)
 	f.equal("names", f.names(a), []string{"INBOX", "Work/2026"})
 }
@@ -213,7 +214,7 @@ func testRename(f *fixture) {
 	for _, name := range []string{"x/y", "x/y/y/z", "x/y/z"} {
 		f.create(b, name)
 	}
-	f.must(f.store.Rename(f.ctx, b, "x/y", "x"))
+	f.must(f.store.Rename(f.as(b), b, "x/y", "x"))
 	f.equal("names", f.names(b), []string{"INBOX", "x", "x/y/z", "x/z"})
 
 	// No mailbox has the name A, but A/b exists. So renaming A renames only A/b.

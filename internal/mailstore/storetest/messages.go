@@ -160,7 +160,7 @@ func testDraftTwice(f *fixture) {
 		mail := f.mail(size)
 		d := f.receive(mail)
 		uid := func(box mailbox.ID) imap.UID {
-			out, err := f.store.Append(f.ctx, box, []mailstore.Incoming{{Draft: d}, {Draft: d}})
+			out, err := f.store.Append(f.in(box), box, []mailstore.Incoming{{Draft: d}, {Draft: d}})
 			f.must(err)
 			f.effect(box, out.Change)
 			return out.New()[len(out.New())-1].Stop

@@ -175,6 +175,11 @@ func testSnapshot(f *fixture) {
 	if !f.can(mailstore.ModSeqs) {
 		info.ModSeq = s.ModSeq // the store's own numbers are only for trackers
 	}
+	if f.traits.OnUpstream() && f.traits.Backend.Capabilities().Has(imap.CapStatusSize) { // Lookup does not request the size
+		var err error
+		info.Counts.Size, err = f.traits.Backend.Size(f.ctx, inbox)
+		f.must(err)
+	}
 	f.equal("info", s.Info, info)
 	f.flag(inbox, span(1, 9), imap.StoreFlagsAdd, imap.FlagSeen)
 	f.equal("first unseen", f.snapshot(inbox).FirstUnseen, 0)

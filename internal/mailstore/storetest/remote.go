@@ -2,6 +2,7 @@ package storetest
 
 import (
 	"bytes"
+	"context"
 	"crypto/md5"
 	"io"
 	"maps"
@@ -44,6 +45,49 @@ func (f *fixture) need(a mailstore.Ability) {
 	if !f.can(a) {
 		f.Skip("the account's server lacks the extension")
 	}
+}
+
+// logIn records the credential of an account on another server.
+func (f *fixture) logIn(u mailbox.User) {
+	if f.credentials == nil {
+		f.credentials = map[mailbox.AccountID]mailbox.Credential{}
+		f.ctx = mailbox.WithCredential(f.ctx, u.Credential)
+		f.traits = f.store.Traits(u.Account, u.Credential)
+	}
+	f.credentials[u.Account] = u.Credential
+}
+
+// as returns the context of an account's client.
+func (f *fixture) as(a mailbox.AccountID) context.Context {
+	if credential := f.credentials[a]; credential != nil {
+		return mailbox.WithCredential(f.ctx, credential)
+	}
+	return f.ctx
+}
+
+// in returns the context of a client of the mailbox's owner.
+func (f *fixture) in(box mailbox.ID) context.Context {
+	if w := f.watched[box]; w != nil {
+		return f.as(w.owner)
+	}
+	return f.ctx
+}
+
+// backend returns the Backend of the mailbox's owner.
+func (f *fixture) backend(box mailbox.ID) mailstore.Backend {
+	if w := f.watched[box]; w != nil {
+		return w.remote
+	}
+	return f.traits.Backend
+}
+
+// foreignMailboxError returns the kind of error for a destination in another account. A credential for
+// another server sees only its own mailboxes.
+func (f *fixture) foreignMailboxError() mailbox.Kind {
+	if f.traits.OnUpstream() {
+		return mailbox.NonExistent
+	}
+	return mailbox.Cannot
 }
 
 // events checks the events after the first n. Late Changes are left out: effect checks them.
@@ -96,6 +140,7 @@ func (f *fixture) changedBy(r mailstore.Row, c *mailbox.Change) {
 // A watched is a mailbox on another server, as a tracker knows it from the published Changes.
 type watched struct {
 	model
+	owner  mailbox.AccountID
 	remote mailstore.Backend
 	stop   func()
 	read   int // events of the store that have been applied
@@ -107,7 +152,8 @@ func (f *fixture) watch(i mailstore.Info) {
 	if f.traits.Backend == nil || f.watched[i.ID] != nil {
 		return
 	}
-	w := &watched{remote: f.store.Traits(i.Account, nil).Backend, stop: f.store.Watch(i.ID), read: f.told.count()}
+	remote := f.store.Traits(i.Account, f.credentials[i.Account]).Backend
+	w := &watched{owner: i.Account, remote: remote, stop: f.store.Watch(remote.TrackedID(i.ID)), read: f.told.count()}
 	f.watched[i.ID] = w
 	f.Cleanup(func() { f.unwatch(i.ID) })
 	f.eventually(func() bool { return w.remote.Look(f.ctx, i.ID) != nil })
@@ -185,7 +231,7 @@ func (f *fixture) catchUp(box mailbox.ID, w *watched) {
 			if c.Truncated || c.Prev > w.modseq {
 				var ok bool
 				var err error
-				if c, ok, err = f.store.ChangesSince(f.ctx, box, w.modseq); !ok {
+				if c, ok, err = f.store.ChangesSince(f.in(box), box, w.modseq); !ok {
 					f.Fatalf("no changes since %d: %v", w.modseq, err)
 				}
 			}
@@ -202,7 +248,7 @@ func (f *fixture) verifyWatched() {
 		return
 	}
 	for box, w := range f.watched {
-		s, err := f.store.Snapshot(f.ctx, box)
+		s, err := f.store.Snapshot(f.in(box), box)
 		if mailbox.KindOf(err) == mailbox.NonExistent {
 			continue
 		}
@@ -217,10 +263,10 @@ func (f *fixture) verifyWatched() {
 func (f *fixture) readPage(box mailbox.ID, uids imap.UIDSet, fields mailstore.Fields, limit int, p *mailstore.Page) {
 	f.Helper()
 	if f.traits.Backend == nil {
-		f.must(f.store.Page(f.ctx, box, uids, fields, limit, p))
+		f.must(f.store.Page(f.in(box), box, uids, fields, limit, p))
 		return
 	}
-	f.must(f.store.Page(f.ctx, box, uids, mailstore.FieldFlags, limit, p))
+	f.must(f.store.Page(f.in(box), box, uids, mailstore.FieldFlags, limit, p))
 	items := imapwire.FetchItems{
 		Size:         fields&mailstore.FieldSize != 0,
 		InternalDate: fields&mailstore.FieldReceived != 0,
@@ -239,7 +285,7 @@ func (f *fixture) readPage(box mailbox.ID, uids imap.UIDSet, fields mailstore.Fi
 	if len(found) == 0 || reflect.ValueOf(items).IsZero() {
 		return
 	}
-	answer := f.traits.Backend.Fetch(f.ctx, box, found, nil, &items)
+	answer := f.backend(box).Fetch(f.in(box), box, found, nil, &items)
 	for uid := answer.Next(); uid != 0; uid = answer.Next() {
 		for item := answer.Item(); item != nil; item = answer.Item() {
 			if err := fill(rows[uid], item); err != nil {
@@ -278,7 +324,7 @@ func (f *fixture) open(box mailbox.ID, uid imap.UID) (mailstore.Body, error) {
 		return f.store.Body(f.ctx, box, uid)
 	}
 	var body mailstore.Body
-	answer := f.traits.Backend.Fetch(f.ctx, box, imap.UIDSetNum(uid), nil, &imapwire.FetchItems{Sections: []imapwire.FetchSection{{}}})
+	answer := f.backend(box).Fetch(f.in(box), box, imap.UIDSetNum(uid), nil, &imapwire.FetchItems{Sections: []imapwire.FetchSection{{}}})
 	for answer.Next() != 0 {
 		if item := answer.Item(); item != nil && item.Data != nil {
 			text, _ := io.ReadAll(item.Data) // Close returns the error

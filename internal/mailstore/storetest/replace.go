@@ -59,7 +59,7 @@ func testReplace(f *fixture) {
 	_, err = f.replace(mailbox.NewID(), 1, inbox, 100)
 	f.kind(err, mailbox.NonExistent)
 	_, err = f.replace(inbox, 1, stranger, 100)
-	f.kind(err, mailbox.Cannot)
+	f.kind(err, f.foreignMailboxError())
 	f.events(n)
 	f.unchanged("source", inbox, before)
 	f.unchanged("destination", sent.ID, was)

@@ -231,8 +231,10 @@ type fixture struct {
 	done  bool // verify does nothing: the store is closed, or its events are not checked
 
 	without map[string]string // see RunWithout
-	traits  mailstore.Traits  // of the last account; all accounts of a store under test are alike
+	traits  mailstore.Traits  // of the first account; all accounts of a store under test are alike
 	watched map[mailbox.ID]*watched
+	// credentials are those of the accounts on another server. ctx names the first one.
+	credentials map[mailbox.AccountID]mailbox.Credential
 }
 
 // must fails the test on an error.
@@ -258,8 +260,8 @@ func (f *fixture) account() mailbox.AccountID {
 	f.Helper()
 	u, err := f.store.AddUser(f.ctx, mailbox.User{Name: fmt.Sprint("user", f.users.Add(1))}, nil)
 	f.must(err)
-	if t := f.store.Traits(u.Account, nil); t.Backend != nil {
-		f.traits = t
+	if u.Credential != nil {
+		f.logIn(u)
 	}
 	return u.Account
 }
@@ -273,7 +275,7 @@ func (f *fixture) inbox() (mailbox.AccountID, mailbox.ID) {
 
 func (f *fixture) lookup(a mailbox.AccountID, name string) mailstore.Info {
 	f.Helper()
-	i, err := f.store.Lookup(f.ctx, a, name)
+	i, err := f.store.Lookup(f.as(a), a, name)
 	f.must(err)
 	f.watch(i)
 	return i
@@ -281,7 +283,7 @@ func (f *fixture) lookup(a mailbox.AccountID, name string) mailstore.Info {
 
 func (f *fixture) create(a mailbox.AccountID, name string, use ...imap.MailboxAttr) mailstore.Info {
 	f.Helper()
-	i, err := f.store.Create(f.ctx, a, name, use)
+	i, err := f.store.Create(f.as(a), a, name, use)
 	f.must(err)
 	f.watch(i)
 	return i
@@ -290,7 +292,7 @@ func (f *fixture) create(a mailbox.AccountID, name string, use ...imap.MailboxAt
 // names lists an account's mailboxes, and in parentheses subscribed names without a mailbox.
 func (f *fixture) names(a mailbox.AccountID) (names []string) {
 	f.Helper()
-	list, err := f.store.List(f.ctx, a)
+	list, err := f.store.List(f.as(a), a)
 	f.must(err)
 	for _, i := range list {
 		if i.ID.IsZero() {
@@ -328,7 +330,7 @@ func (f *fixture) addMail(box mailbox.ID, mail []byte, flags ...imap.Flag) imap.
 	f.Helper()
 	d := f.receive(mail)
 	defer d.Discard()
-	a, err := f.store.Append(f.ctx, box, []mailstore.Incoming{{Draft: d, Flags: mailbox.NewFlags(flags...)}})
+	a, err := f.store.Append(f.in(box), box, []mailstore.Incoming{{Draft: d, Flags: mailbox.NewFlags(flags...)}})
 	f.must(err)
 	f.effect(box, a.Change)
 	nums, _ := a.New().Nums()
@@ -348,7 +350,7 @@ func (f *fixture) fill(box mailbox.ID, n int) {
 
 func (f *fixture) flag(box mailbox.ID, uids imap.UIDSet, op imap.StoreFlagsOp, flags ...imap.Flag) mailstore.Flagged {
 	f.Helper()
-	r, err := f.store.UpdateFlags(f.ctx, box, uids, mailstore.FlagUpdate{Op: op, Flags: mailbox.NewFlags(flags...)})
+	r, err := f.store.UpdateFlags(f.in(box), box, uids, mailstore.FlagUpdate{Op: op, Flags: mailbox.NewFlags(flags...)})
 	f.must(err)
 	r.Change = f.effect(box, r.Change)
 	return r
@@ -358,14 +360,14 @@ func (f *fixture) flag(box mailbox.ID, uids imap.UIDSet, op imap.StoreFlagsOp, f
 func (f *fixture) expunge(box mailbox.ID, uids imap.UIDSet) *mailbox.Change {
 	f.Helper()
 	f.flag(box, uids, imap.StoreFlagsAdd, imap.FlagDeleted)
-	c, err := f.store.Expunge(f.ctx, box, uids)
+	c, err := f.store.Expunge(f.in(box), box, uids)
 	f.must(err)
 	return f.effect(box, c)
 }
 
 func (f *fixture) snapshot(box mailbox.ID) *mailstore.Snapshot {
 	f.Helper()
-	s, err := f.store.Snapshot(f.ctx, box)
+	s, err := f.store.Snapshot(f.in(box), box)
 	f.must(err)
 	return s
 }

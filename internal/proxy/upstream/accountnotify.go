@@ -176,7 +176,7 @@ func (a *accountWatcher) onNotification(u imapclient.Update, selected string) {
 	if r.name == "" {
 		return
 	}
-	r.name = mailbox.CanonicalName(swapDelimiters(r.name, a.session.delimiter))
+	r.name = mailbox.CanonicalName(toLocalName(r.name, a.session.delimiter))
 	a.noteNotified(r)
 	a.deliver(r)
 }

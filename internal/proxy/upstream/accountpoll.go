@@ -233,7 +233,7 @@ func (a *accountWatcher) noteNotified(r report) {
 func (p *statusPoll) run(ctx context.Context, c *imapclient.Conn) error {
 	p.keepSelected = ""
 	if c.Follow != nil {
-		p.keepSelected, _ = p.session.localName(c.Selected().Name)
+		p.keepSelected, _ = p.session.validLocalName(c.Selected().Name)
 	}
 	if p.names[p.keepSelected] || p.all && p.keepSelected != "" {
 		if err := imapclient.IgnoreRefusal(c.Do(ctx, &imapclient.Noop{})); err != nil {
@@ -293,7 +293,7 @@ func (p *statusPoll) list(ctx context.Context, c *imapclient.Conn, wanted map[st
 		return &mailbox.Error{Kind: mailbox.Unavailable, Op: "list mailboxes", Err: err}
 	}
 	for _, e := range list.Entries {
-		name, usable := p.session.localName(e.Name)
+		name, usable := p.session.validLocalName(e.Name)
 		if usable && e.Selectable() && (p.all || wanted[name]) {
 			wanted[name] = true
 			p.found[name] = e.Status

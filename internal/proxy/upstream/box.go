@@ -132,12 +132,12 @@ func (s *Store) box(ctx context.Context, id mailbox.ID, op string) (*box, error)
 	if b := s.tracked[id]; b != nil {
 		return b, nil
 	}
-	for _, b := range slices.Backward(s.boxes[id]) {
-		if s.mayUse(credential, b.session) {
+	for _, b := range s.boxes[id] {
+		if b.session.belongsTo(credential) {
 			return b, nil
 		}
 	}
-	if credential == nil && s.o.RequireCredential {
+	if credential == nil {
 		return nil, unavailable(errNoCredential)
 	}
 	if cr, ok := credential.(*connpool.Credential); s.closed || ok && !cr.Valid() {
@@ -154,7 +154,7 @@ func (s *Store) ForMailbox(ctx context.Context, id mailbox.ID) (_ context.Contex
 	defer s.mu.Unlock()
 	boxes := s.boxes[id]
 	if len(boxes) == 0 {
-		return ctx, !s.o.RequireCredential
+		return ctx, false
 	}
 	return mailbox.WithCredential(ctx, boxes[len(boxes)-1].session.Credential), true
 }
@@ -209,7 +209,7 @@ func (s *Store) learn(sess *session, name string, st *imapclient.StatusData) *bo
 		report(same, same.event(mailbox.EventUIDValidityChanged))
 	case same != nil:
 		e := same.event(mailbox.EventRenamed)
-		e.OldName, e.Name = e.Name, swapDelimiters(name, sess.delimiter)
+		e.OldName, e.Name = e.Name, toLocalName(name, sess.delimiter)
 		report(same, e)
 	}
 	if named != nil && named != same {
@@ -264,7 +264,7 @@ func (s *Store) forget(b *box, kind mailbox.EventKind) {
 
 // event returns an event about the mailbox under its current name.
 func (b *box) event(kind mailbox.EventKind) mailbox.Event {
-	return mailbox.Event{Kind: kind, Account: b.Account, Mailbox: b.ID, Name: swapDelimiters(b.name, b.session.delimiter)}
+	return mailbox.Event{Kind: kind, Account: b.Account, Mailbox: b.ID, Name: toLocalName(b.name, b.session.delimiter)}
 }
 
 // A wantedMailbox is the mailbox that a connection must have selected for a command.

@@ -188,7 +188,7 @@ func TestCacheOfRenumberedMailbox(t *testing.T) {
 	}, nil, func(s *testStore, _ *scriptedServer) {
 		s.login()
 		for _, validity = range []int{7, 7, 8, 8} {
-			a := s.Traits(s.accountID, nil).Backend.Fetch(s.Context(), s.lookup("INBOX").ID, uidSet(1, 1), nil, &imapwire.FetchItems{Envelope: true})
+			a := s.traits().Backend.Fetch(s.Context(), s.lookup("INBOX").ID, uidSet(1, 1), nil, &imapwire.FetchItems{Envelope: true})
 			same(t, "UID", a.Next(), 1)
 			if i := a.Item(); i == nil || !strings.Contains(string(i.Value), fmt.Sprint("of ", validity)) {
 				t.Errorf("UIDVALIDITY %d: %+v", validity, i)

@@ -111,9 +111,7 @@ func TestContract(t *testing.T) {
 			var last atomic.Int32
 			storetest.RunWithout(t, without, func(t *testing.T, o storetest.Options) mailstore.Store {
 				so := options(&imapclient.Dialer{Addr: addr, Security: imapclient.Plain, Limits: imapclient.DefaultLimits(), Timeouts: imapclient.DefaultTimeouts()})
-				s := Open(StoreOptions{Servers: []ServerOptions{so}, Log: zerolog.Nop(), Publish: o.Publish, Takeover: time.Minute,
-					Spool: SpoolOptions{Dir: t.TempDir()}})
-				t.Cleanup(func() { s.Close() })
+				s, _ := openWithBus(t, StoreOptions{Servers: []ServerOptions{so}, Log: zerolog.Nop(), Publish: o.Publish, Takeover: time.Minute})
 				return &contractStore{Store: s, next: func() string { return users[last.Add(1)-1] }}
 			})
 		})

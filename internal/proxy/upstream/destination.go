@@ -20,7 +20,7 @@ func (r remote) Destination(ctx context.Context, name string) (info mailstore.In
 	s, sess := r.store, r.session
 	ctx = r.context(ctx)
 	if sess == nil {
-		return info, nil, s.noUser(ctx, op)
+		return info, nil, s.noUser(ctx)
 	}
 	if err := mailbox.CheckName(name); err != nil {
 		return info, nil, &mailbox.Error{Kind: mailbox.NonExistent, Op: op, Err: err}
@@ -63,7 +63,7 @@ func (s *Store) identify(ctx context.Context, b *box, uidValidity uint32) {
 		b.ID = sess.boxID(b.name, &imapclient.StatusData{UIDValidity: uidValidity})
 		return
 	}
-	info, err := s.Lookup(mailbox.WithCredential(ctx, sess.Credential), sess.id, swapDelimiters(b.name, sess.delimiter))
+	info, err := s.Lookup(mailbox.WithCredential(ctx, sess.Credential), sess.id, toLocalName(b.name, sess.delimiter))
 	if err == nil { // otherwise the user cannot watch it either
 		b.ID, b.uidValidity = info.ID, info.UIDValidity
 	}

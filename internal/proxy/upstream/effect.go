@@ -37,7 +37,7 @@ func (s *Store) showEffect(n *nativeSource, effect *mailbox.Change) *mailbox.Cha
 	if w := b.currentWatcher(); w != nil && shown {
 		w.request(resyncRequest{urgency: whenLeased, written: flaggedBy(effect), inBacklog: w.backlog.Load().isPending()})
 	} else if w != nil {
-		return nil // a program that does not use TrackedID gets only the published Change
+		return nil // no tracker has got it
 	}
 	s.tellOthers(b, flaggedBy(effect))
 	return effect

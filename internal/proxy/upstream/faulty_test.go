@@ -221,7 +221,7 @@ func TestFaultyCluster(t *testing.T) {
 			}
 			answered = !answered
 			until(t, "a write", func() bool { // it may fail during the back-off after an outage
-				_, err := r.store.UpdateFlags(t.Context(), id, imap.UIDSet{{Start: 1, Stop: 1<<32 - 1}}, mailstore.FlagUpdate{Op: op, Flags: mailbox.NewFlags(imap.FlagAnswered)})
+				_, err := r.store.UpdateFlags(r.context(), id, imap.UIDSet{{Start: 1, Stop: 1<<32 - 1}}, mailstore.FlagUpdate{Op: op, Flags: mailbox.NewFlags(imap.FlagAnswered)})
 				if err != nil && mailbox.KindOf(err) != mailbox.Unavailable {
 					t.Fatal(err)
 				}

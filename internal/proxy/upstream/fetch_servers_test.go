@@ -123,7 +123,7 @@ func (w *rawClient) ask(command string) (told []string) {
 // fetched returns the items of each message that clients get, in the server's notation.
 func (s *testStore) fetched(box mailbox.ID, uids imap.UIDSet, items *imapwire.FetchItems) (told [][]string) {
 	s.Helper()
-	a := s.Traits(s.accountID, nil).Backend.Fetch(s.Context(), box, uids, nil, items)
+	a := s.traits().Backend.Fetch(s.Context(), box, uids, nil, items)
 	for uid := a.Next(); uid != 0; uid = a.Next() {
 		message := []string{fmt.Sprintf("UID %d", uid)}
 		for i := a.Item(); i != nil; i = a.Item() {
@@ -320,7 +320,7 @@ func TestFetcherOfWhatOneServerHas(t *testing.T) {
 		t.Errorf("%.200q", got)
 	}
 	s.add(inbox.ID, "Content-Transfer-Encoding: x-none\r\n\r\nx\r\n")
-	a := s.Traits(s.accountID, nil).Backend.Fetch(t.Context(), inbox.ID, uidRange(4, 4), nil, parseItems(t, "BINARY[1]"))
+	a := s.traits().Backend.Fetch(s.Context(), inbox.ID, uidRange(4, 4), nil, parseItems(t, "BINARY[1]"))
 	for a.Next() != 0 {
 		t.Error("a part with an unknown encoding was decoded")
 	}
@@ -347,7 +347,7 @@ func TestSearchesOfServers(t *testing.T) {
 			s.must(s.direct.Do(s.Context(), &imapclient.Append{Mailbox: "INBOX", Messages: []imapclient.Message{{Size: int64(len(m)), Body: strings.NewReader(m), Received: received}}}))
 		}
 		inbox := s.lookup("INBOX")
-		search := s.Traits(s.accountID, nil).Backend
+		search := s.traits().Backend
 		text := func(in imapwire.SearchIn, field, text string) imapwire.SearchKey {
 			return imapwire.SearchText{In: in, Field: field, Text: text}
 		}

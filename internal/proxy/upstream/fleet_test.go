@@ -55,8 +55,7 @@ func newFleet(t *testing.T, names string, change func(*ServerOptions)) *fleet {
 		change(&o)
 	}
 	f.testStore = &testStore{T: t}
-	f.Store = Open(StoreOptions{Servers: []ServerOptions{o}, Log: zerolog.Nop(), Spool: SpoolOptions{Dir: t.TempDir()}, LogOut: f.logOut})
-	t.Cleanup(func() { f.must(f.Store.Close()) })
+	f.Store, f.bus = openWithBus(t, StoreOptions{Servers: []ServerOptions{o}, Log: zerolog.Nop(), LogOut: f.logOut})
 	return f
 }
 
@@ -135,17 +134,18 @@ func (f *fleet) logIn(ctx context.Context, user, password string) (mailbox.User,
 	return mailbox.User{}, unavailable(ErrMoved)
 }
 
-func (f *fleet) client(user, password string) (mailbox.AccountID, error) {
-	u, err := f.logIn(f.Context(), user, password)
+func (f *fleet) client(user, password string) (mailbox.User, error) {
+	u, err := f.logIn(f.T.Context(), user, password)
 	if err == nil {
 		f.mu.Lock()
 		f.logins[u.Account]++
 		f.mu.Unlock()
 	}
-	return u.Account, err
+	return u, err
 }
 
-func (f *fleet) leave(id mailbox.AccountID) {
+func (f *fleet) leave(u mailbox.User) {
+	id := u.Account
 	f.mu.Lock()
 	n := f.logins[id]
 	f.logins[id] = max(n-1, 0)

@@ -321,7 +321,7 @@ func TestUnexplainedRefusals(t *testing.T) {
 	}
 }
 
-// TestNoFallbackToAnotherCredential: with RequireCredential, a call without one gets nobody's mail.
+// TestNoFallbackToAnotherCredential: a call without a credential gets nobody's mail.
 func TestNoFallbackToAnotherCredential(t *testing.T) {
 	onSite(t, 1, nil, func(s *site) {
 		s.client(0, "secret", "SELECT INBOX", appendTo("INBOX", "new"))

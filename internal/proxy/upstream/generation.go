@@ -67,16 +67,12 @@ func (s *Store) endGeneration(acc *userAccount) {
 // reloadTrackers makes the trackers of a session drop their cached flags and mod-sequences. A tracker does so
 // when it reads a snapshot, which any Change of another epoch causes. The flags of mirrors were compared.
 func (s *Store) reloadTrackers(sess *session) {
-	here := s.deliverHere()
-	if here == nil {
-		return
-	}
 	for _, b := range s.knownBoxes(sess) {
 		if !b.serverNumbersChanges() {
 			continue
 		}
 		e := b.event(mailbox.EventChanged)
 		e.Change = b.progressChange(progress{epoch: ^b.Line, modseq: 1})
-		here([]mailbox.Event{b.forTracker(e)})
+		s.o.Here([]mailbox.Event{b.forTracker(e)})
 	}
 }

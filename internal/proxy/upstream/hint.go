@@ -22,10 +22,7 @@ func (s *Store) Hint(user string) {
 	for _, name := range hintedNames(user) {
 		events = append(events, deliveryHint(name))
 	}
-	sent := s.sendHints(events)
-	if !sent || s.o.Listen == nil {
-		s.hintHere(user)
-	}
+	s.o.Hints(events)
 }
 
 func deliveryHint(name string) mailbox.Event {
@@ -51,19 +48,6 @@ func hintedNames(user string) []string {
 // hintKey returns the made-up account whose events are the hints for a name. As events, hints reach
 // only the nodes with an interest in them at once.
 func hintKey(name string) mailbox.AccountID { return hash("starling hint", name) }
-
-// sendHints publishes hints for all nodes, including this one. It reports whether it could.
-func (s *Store) sendHints(events []mailbox.Event) bool {
-	send := s.o.Hints
-	if send == nil && len(s.o.Peers.Others()) > 0 {
-		send = s.o.Publish
-	}
-	if send == nil {
-		return false
-	}
-	send(events)
-	return true
-}
 
 // hintHere hints at the accounts on this node.
 func (s *Store) hintHere(user string) {

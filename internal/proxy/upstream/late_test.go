@@ -11,7 +11,6 @@ import (
 	"github.com/emersion/go-imap/v2"
 	"github.com/rs/zerolog"
 
-	"github.com/starling-mail/starling/eventbus"
 	"github.com/starling-mail/starling/internal/testsupport/imaptest"
 	"github.com/starling-mail/starling/internal/testsupport/testwait"
 	"github.com/starling-mail/starling/internal/tracker"
@@ -110,18 +109,15 @@ func TestLateMessage(t *testing.T) {
 					}
 					return l.answer(command)
 				})
-				bus := eventbus.New(eventbus.Options{Log: zerolog.Nop()})
-				defer bus.Close(t.Context())
 				s := openTestStore(t, options(l.server.o.Dialer))
 				defer s.Close()
-				s.o.Publish = bus.Publish
 				s.login()
-				trackers := tracker.New(tracker.Options{Store: s.Store, Bus: bus, Log: zerolog.Nop()})
+				trackers := tracker.New(tracker.Options{Store: s.Store, Bus: s.bus, Log: zerolog.Nop()})
 				defer trackers.Close()
-				id := s.lookup(mailbox.Inbox).ID
+				id := s.traits().Backend.TrackedID(s.lookup(mailbox.Inbox).ID)
 				for range 3 { // later sessions use the tracker's data from the first one
 					l.server.set(func() { l.before, l.left = before, left })
-					v, err := trackers.OpenAs(t.Context(), id, mailbox.AccountID{}, &liveSession{news: make(chan struct{}, 1)})
+					v, err := trackers.OpenAs(s.Context(), id, mailbox.AccountID{}, &liveSession{news: make(chan struct{}, 1)})
 					if err != nil {
 						t.Fatal(err)
 					}

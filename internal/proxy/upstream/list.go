@@ -93,7 +93,7 @@ func (s *Store) list(ctx context.Context, account mailbox.AccountID, o listOptio
 	const op = "list mailboxes"
 	sess := s.session(ctx, account)
 	if sess == nil {
-		return nil, s.noUser(ctx, op)
+		return nil, s.noUser(ctx)
 	}
 	var l *listing
 	err := sess.Run(ctx, connpool.Need{}, func(c *imapclient.Conn) error {
@@ -199,7 +199,7 @@ func (l *listing) skip(e imapclient.Entry) bool {
 	if _, twice := l.attrs[e.Name]; twice || !e.Selectable() {
 		return true
 	}
-	name, ok := l.session.localName(e.Name)
+	name, ok := l.session.validLocalName(e.Name)
 	if !ok || l.session.serverName(name) != e.Name {
 		l.skipped++
 		return true
@@ -258,7 +258,7 @@ func (s *Store) infos(l *listing) []mailstore.Info {
 			info := mailstore.Info{
 				ID:         boxID(l.session.server.o.Name, l.session.Name(), "", name, 0),
 				Account:    l.session.id,
-				Name:       swapDelimiters(name, l.session.delimiter),
+				Name:       toLocalName(name, l.session.delimiter),
 				SpecialUse: specialUses(l.attrs[name]),
 			}
 			byName[info.Name] = info
@@ -295,7 +295,7 @@ func (l *listing) subscriptions() []string {
 	var names []string
 	isParent, noSelect := map[string]bool{}, map[string]bool{}
 	for _, e := range l.lsub.Entries {
-		name, ok := l.session.localName(e.Name)
+		name, ok := l.session.validLocalName(e.Name)
 		if !ok {
 			continue
 		}
@@ -316,7 +316,7 @@ func (l *listing) emptyFolders() []string {
 		if e.Selectable() || hasAttr(e.Attrs, imap.MailboxAttrNonExistent) {
 			continue
 		}
-		if name, ok := l.session.localName(e.Name); ok {
+		if name, ok := l.session.validLocalName(e.Name); ok {
 			folders = append(folders, name)
 		}
 	}
@@ -325,7 +325,7 @@ func (l *listing) emptyFolders() []string {
 	}
 	isParent := map[string]bool{}
 	for _, e := range l.list.Entries {
-		name, ok := l.session.localName(e.Name)
+		name, ok := l.session.validLocalName(e.Name)
 		if !ok || hasAttr(e.Attrs, imap.MailboxAttrNonExistent) {
 			continue
 		}

@@ -2,7 +2,6 @@ package upstream
 
 import (
 	"context"
-	"errors"
 	"fmt"
 	"maps"
 	"math/rand/v2"
@@ -86,14 +85,14 @@ func do(t *testing.T, c *imapclient.Conn, cmds ...imapclient.Command) {
 	}
 }
 
-// A testNode is a node with a store and trackers. The trackers read the store through the methods
-// of testNode.
+// A testNode is a node with a store and trackers, and one client of ada.
 type testNode struct {
-	t        *testing.T
-	store    *Store
-	bus      *eventbus.Bus
-	trackers *tracker.Set
-	account  mailbox.AccountID
+	t          *testing.T
+	store      *Store
+	bus        *eventbus.Bus
+	trackers   *tracker.Set
+	account    mailbox.AccountID
+	credential mailbox.Credential
 }
 
 func newTestNode(t *testing.T, addr string, change func(*StoreOptions)) *testNode {
@@ -101,12 +100,13 @@ func newTestNode(t *testing.T, addr string, change func(*StoreOptions)) *testNod
 	s := &testNode{t: t, bus: eventbus.New(eventbus.Options{Log: zerolog.Nop()})}
 	so := ServerOptions{Name: "theirs", Options: connpool.DefaultOptions(plain(addr)), Serves: func(string) bool { return true }}
 	so.PollMin, so.PollMax, so.CompareInterval = 20*time.Millisecond, 100*time.Millisecond, 0
-	o := StoreOptions{Servers: []ServerOptions{so}, Publish: s.bus.Publish, Log: zerolog.Nop()}
+	o := StoreOptions{Servers: []ServerOptions{so}, Log: zerolog.Nop()}
+	o.ConnectBus(s.bus)
 	if change != nil {
 		change(&o)
 	}
 	s.store = Open(o)
-	s.trackers = tracker.New(tracker.Options{Store: s, Bus: s.bus, Log: zerolog.Nop()})
+	s.trackers = tracker.New(tracker.Options{Store: s.store, Bus: s.bus, Log: zerolog.Nop()})
 	t.Cleanup(func() {
 		s.trackers.Close()
 		s.store.Close()
@@ -117,47 +117,23 @@ func newTestNode(t *testing.T, addr string, change func(*StoreOptions)) *testNod
 		t.Fatal(err)
 	}
 	s.account = u.Account
+	s.credential = u.Credential
 	return s
 }
 
-func (s *testNode) Snapshot(ctx context.Context, id mailbox.ID) (*mailstore.Snapshot, error) {
-	b, err := s.store.box(context.Background(), id, "test")
-	if err != nil {
-		return nil, err
-	}
-	return b.source.snapshot(ctx, nil)
+// context names the client's credential.
+func (s *testNode) context() context.Context {
+	return mailbox.WithCredential(s.t.Context(), s.credential)
 }
-
-func (s *testNode) ChangesSince(ctx context.Context, id mailbox.ID, since mailbox.ModSeq) (*mailbox.Change, bool, error) {
-	b, err := s.store.box(context.Background(), id, "test")
-	if err != nil {
-		return nil, false, err
-	}
-	return b.source.changesSince(ctx, since, nil)
-}
-
-func (s *testNode) Page(ctx context.Context, id mailbox.ID, uids imap.UIDSet, _ mailstore.Fields, limit int, p *mailstore.Page) error {
-	b, err := s.store.box(context.Background(), id, "test")
-	if err != nil {
-		return err
-	}
-	return b.source.page(ctx, uids, limit, p)
-}
-
-func (s *testNode) ClaimRecent(context.Context, mailbox.ID, imap.UID) (imap.UID, error) {
-	return 0, errors.New("nothing is recent")
-}
-
-func (s *testNode) Watch(id mailbox.ID) func() { return s.store.Watch(id) }
 
 // box looks up a mailbox.
 func (s *testNode) box(name string) *box {
 	s.t.Helper()
-	info, err := s.store.Lookup(s.t.Context(), s.account, name)
+	info, err := s.store.Lookup(s.context(), s.account, name)
 	if err != nil {
 		s.t.Fatal(err)
 	}
-	b, err := s.store.box(context.Background(), info.ID, "test")
+	b, err := s.store.box(s.context(), info.ID, "test")
 	if err != nil {
 		s.t.Fatal(err)
 	}
@@ -180,7 +156,7 @@ func (s *liveSession) Changed() {
 func (s *testNode) open(b *box) *liveSession {
 	s.t.Helper()
 	c := &liveSession{news: make(chan struct{}, 1)}
-	v, err := s.trackers.OpenAs(s.t.Context(), b.ID, mailbox.AccountID{}, c)
+	v, err := s.trackers.OpenAs(s.context(), b.trackedID, mailbox.AccountID{}, c)
 	if err != nil {
 		s.t.Fatal(err)
 	}
@@ -276,7 +252,7 @@ func another(t *testing.T, c *imapclient.Conn) (theirs, ours string) {
 	for _, p := range ns.Personal {
 		theirs = p.Name + "other"
 		do(t, c, &imapclient.Create{Mailbox: theirs})
-		return theirs, swapDelimiters(theirs, p.Delimiter)
+		return theirs, toLocalName(theirs, p.Delimiter)
 	}
 	t.Fatal("no namespace")
 	return "", ""
@@ -344,7 +320,7 @@ func TestSeenAtOnce(t *testing.T) {
 		b := node.box("INBOX")
 		inbox := node.open(b)
 		do(t, c, &imapclient.Select{Mailbox: "INBOX"})
-		fetcher := node.store.Traits(node.account, nil).Backend
+		fetcher := node.store.Traits(node.account, node.credential).Backend
 		rng := rand.New(rand.NewPCG(5, 6))
 		want, n := flagsByUID{}, imap.UID(30)
 		if strings.HasSuffix(t.Name(), "/dovecot") || strings.HasSuffix(t.Name(), "/dovecot_without_mod-sequences") {
@@ -364,7 +340,7 @@ func TestSeenAtOnce(t *testing.T) {
 			}
 			inbox.becomes(t, want)
 
-			a := fetcher.Fetch(t.Context(), b.ID, imap.UIDSet{{Start: uid, Stop: uid}}, nil, &imapwire.FetchItems{Envelope: true})
+			a := fetcher.Fetch(node.context(), b.ID, imap.UIDSet{{Start: uid, Stop: uid}}, nil, &imapwire.FetchItems{Envelope: true})
 			if got := a.Next(); got != uid {
 				t.Errorf("message %d cannot be read", uid)
 			}
@@ -372,7 +348,7 @@ func TestSeenAtOnce(t *testing.T) {
 				t.Error(err)
 			}
 			set := imap.UIDSet{{Start: uid, Stop: uid}}
-			stored, err := node.store.UpdateFlags(t.Context(), b.ID, set, mailstore.FlagUpdate{Op: imap.StoreFlagsDel, Flags: mailbox.NewFlags(imap.FlagSeen)})
+			stored, err := node.store.UpdateFlags(node.context(), b.ID, set, mailstore.FlagUpdate{Op: imap.StoreFlagsDel, Flags: mailbox.NewFlags(imap.FlagSeen)})
 			if err == nil && stored.Change != nil && stored.Change.Truncated { // on a busy machine, the server seems distant
 				err = inbox.view.ReachChange(t.Context(), stored.Change)
 			}

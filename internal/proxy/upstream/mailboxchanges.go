@@ -35,7 +35,7 @@ func (s writer) Create(ctx context.Context, account mailbox.AccountID, name stri
 	const op = "create mailbox"
 	sess := s.session(ctx, account)
 	if sess == nil {
-		return mailstore.Info{}, s.noUser(ctx, op)
+		return mailstore.Info{}, s.noUser(ctx)
 	}
 	name, forChildren := strings.CutSuffix(name, mailbox.Delimiter)
 	if err := mailbox.CheckName(name); err != nil {
@@ -84,7 +84,7 @@ func (s writer) Create(ctx context.Context, account mailbox.AccountID, name stri
 	}
 	b := s.learn(sess, st.Mailbox, &st.Data)
 	if b == nil {
-		return mailstore.Info{}, s.noUser(ctx, op)
+		return mailstore.Info{}, s.noUser(ctx)
 	}
 	s.publish([]mailbox.Event{b.event(mailbox.EventCreated)})
 	info := sess.info(b, &st.Data)
@@ -94,7 +94,7 @@ func (s writer) Create(ctx context.Context, account mailbox.AccountID, name stri
 
 // createdByName returns the event for a new mailbox whose ID is unknown, because the server has given no status.
 func (sess *session) createdByName(serverName string) mailbox.Event {
-	return mailbox.Event{Kind: mailbox.EventCreated, Account: sess.id, Name: swapDelimiters(serverName, sess.delimiter)}
+	return mailbox.Event{Kind: mailbox.EventCreated, Account: sess.id, Name: toLocalName(serverName, sess.delimiter)}
 }
 
 // Delete implements mailstore.Writer. The server decides what happens to the mailboxes below the
@@ -103,7 +103,7 @@ func (s writer) Delete(ctx context.Context, account mailbox.AccountID, name stri
 	const op = "delete mailbox"
 	sess := s.session(ctx, account)
 	if sess == nil {
-		return s.noUser(ctx, op)
+		return s.noUser(ctx)
 	}
 	if name == mailbox.Inbox {
 		return &mailbox.Error{Kind: mailbox.Cannot, Op: op, Text: "INBOX cannot be deleted"}
@@ -152,7 +152,7 @@ func (s writer) Subscribe(ctx context.Context, account mailbox.AccountID, name s
 	const op = "subscribe"
 	sess := s.session(ctx, account)
 	if sess == nil {
-		return s.noUser(ctx, op)
+		return s.noUser(ctx)
 	}
 	name, err := sess.shownName(ctx, name)
 	if err != nil {

@@ -18,12 +18,9 @@ import (
 )
 
 // statusItems returns the STATUS items to ask for: those that determine a mailbox's ID, and the
-// counts.
+// counts. Package imapserver requests the sizeItems only when a client does.
 func (sess *session) statusItems() imapclient.StatusItems {
 	items := imapclient.StatusMessages | imapclient.StatusUIDNext | imapclient.StatusUIDValidity | imapclient.StatusUnseen
-	if !sess.noSizes {
-		items |= sess.sizeItems()
-	}
 	if sess.can(imap.CapCondStore) {
 		items |= imapclient.StatusHighestModSeq
 	}
@@ -58,7 +55,7 @@ func (sess *session) info(b *box, st *imapclient.StatusData) mailstore.Info {
 	return mailstore.Info{
 		ID:          b.ID,
 		Account:     sess.id,
-		Name:        swapDelimiters(b.name, sess.delimiter),
+		Name:        toLocalName(b.name, sess.delimiter),
 		UIDValidity: st.UIDValidity,
 		ModSeq:      max(st.HighestModSeq, 1),
 		RecentFrom:  b.recent(st.UIDNext),
@@ -135,7 +132,7 @@ func (s *Store) lookupByOpening(ctx context.Context, account mailbox.AccountID, 
 func (s *Store) newLookup(ctx context.Context, account mailbox.AccountID, name string) (*mailboxLookup, error) {
 	sess := s.session(ctx, account)
 	if sess == nil {
-		return nil, s.noUser(ctx, lookupOp)
+		return nil, s.noUser(ctx)
 	}
 	if err := mailbox.CheckName(name); err != nil {
 		return nil, &mailbox.Error{Kind: mailbox.NonExistent, Op: lookupOp, Err: err}
@@ -193,7 +190,7 @@ func (s *Store) finishLookup(ctx context.Context, l *mailboxLookup, err error) (
 	data := st.Data // a copy, because the mailbox keeps it
 	b := s.learn(sess, st.Mailbox, &data)
 	if b == nil {
-		return mailstore.Info{}, s.noUser(ctx, lookupOp)
+		return mailstore.Info{}, s.noUser(ctx)
 	}
 	if o := l.open; o != nil {
 		b.opened(o)

@@ -73,7 +73,7 @@ func (s *Store) hasValidity(ctx context.Context, b *box, uidValidity uint32) boo
 	if uidValidity == b.uidValidity {
 		return true
 	}
-	info, err := s.Lookup(mailbox.WithCredential(ctx, b.session.Credential), b.Account, swapDelimiters(b.name, b.session.delimiter))
+	info, err := s.Lookup(mailbox.WithCredential(ctx, b.session.Credential), b.Account, toLocalName(b.name, b.session.delimiter))
 	return err == nil && info.UIDValidity == uidValidity
 }
 

@@ -33,7 +33,7 @@ func (o *mirrorSource) snapshot(ctx context.Context, client *clientSelect) (*mai
 		return nil, err
 	}
 	s := m.Snapshot()
-	s.Name = swapDelimiters(o.box.name, o.box.session.delimiter)
+	s.Name = toLocalName(o.box.name, o.box.session.delimiter)
 	return s, nil
 }
 

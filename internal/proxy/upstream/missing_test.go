@@ -15,7 +15,7 @@ import (
 // must learn that the mailbox was deleted.
 func TestRenamedElsewhere(t *testing.T) {
 	fetch := func(s *testStore, id mailbox.ID) {
-		a := s.Traits(s.accountID, nil).Backend.Fetch(s.Context(), id, uidRange(1, 1), nil, &imapwire.FetchItems{Size: true})
+		a := s.traits().Backend.Fetch(s.Context(), id, uidRange(1, 1), nil, &imapwire.FetchItems{Size: true})
 		for a.Next() != 0 {
 		}
 		a.Close()

@@ -15,23 +15,23 @@ import (
 	"github.com/starling-mail/starling/mailbox"
 )
 
-// Names are translated by exchanging the server's hierarchy delimiter and Starling's, which is "/".
+// Names are translated by swapping the server's hierarchy delimiter and Starling's, which is "/".
 // On a server with the delimiter ".", the mailbox "INBOX.a/b" has the name "INBOX/a.b" in Starling.
 // Prefixes such as "INBOX." stay part of the name. With ServerOptions.KeepDelimiter, the IMAP server
-// exchanges the delimiters again at its edge, so that only its clients see the server's names.
+// swaps the delimiters again at its edge, so that only its clients see the server's names.
 
-// swapDelimiters translates a name from the server's form into Starling's, in which INBOX is always
+// toLocalName translates a name from the server's form into Starling's, in which INBOX is always
 // in upper case.
-func swapDelimiters(name, delimiter string) string {
-	name = exchangeDelimiters(name, delimiter)
+func toLocalName(name, delimiter string) string {
+	name = swapDelimiters(name, delimiter)
 	if first, rest, nested := strings.Cut(name, mailbox.Delimiter); nested && isInbox(first) {
 		return mailbox.Inbox + mailbox.Delimiter + rest
 	}
 	return name
 }
 
-// exchangeDelimiters exchanges "/" and the server's delimiter, which is one octet or empty.
-func exchangeDelimiters(name, delimiter string) string {
+// swapDelimiters swaps "/" and the server's delimiter, which is one octet or empty.
+func swapDelimiters(name, delimiter string) string {
 	if delimiter == "" {
 		return name
 	}
@@ -45,7 +45,7 @@ func (sess *session) noteSpellings(entries []imapclient.Entry) {
 	var spellings map[string]string
 	upper := false
 	for _, e := range entries {
-		name := swapDelimiters(e.Name, sess.delimiter)
+		name := toLocalName(e.Name, sess.delimiter)
 		if !isBelowInbox(name) {
 			continue
 		}
@@ -94,7 +94,7 @@ func (sess *session) clientName(name string) string {
 	if !sess.keepsDelimiter() {
 		return name
 	}
-	return exchangeDelimiters(name, sess.delimiter)
+	return swapDelimiters(name, sess.delimiter)
 }
 
 // shownName returns the name under which LIST shows the mailbox that a client has named. Clients may
@@ -119,17 +119,17 @@ func (sess *session) shownName(ctx context.Context, name string) (string, error)
 
 // serverName translates a name from Starling's form into the server's.
 func (sess *session) serverName(name string) string {
-	theirs := exchangeDelimiters(name, sess.delimiter)
+	theirs := swapDelimiters(name, sess.delimiter)
 	if spellings := sess.inboxNames.Load(); spellings != nil && isBelowInbox(name) {
 		return cmp.Or((*spellings)[name], (*spellings)[mailbox.Inbox], mailbox.Inbox) + theirs[len(mailbox.Inbox):]
 	}
 	return theirs
 }
 
-// localName translates a name from the server's form into Starling's. It returns false if clients
-// could not use the result, because it is invalid in Starling or means another mailbox.
-func (sess *session) localName(name string) (string, bool) {
-	local := swapDelimiters(name, sess.delimiter)
+// validLocalName is toLocalName, but returns false if clients could not use the result, because it
+// is invalid in Starling or means another mailbox.
+func (sess *session) validLocalName(name string) (string, bool) {
+	local := toLocalName(name, sess.delimiter)
 	return local, local == mailbox.CanonicalName(local) && mailbox.CheckName(local) == nil
 }
 
@@ -143,7 +143,7 @@ func (sess *session) namespaces(theirs *imapclient.Namespaces) *imap.NamespaceDa
 			if isInbox(level) {
 				level, p.Name = mailbox.Inbox, mailbox.Inbox+p.Name[len(level):]
 			}
-			name, ok := sess.localName(level)
+			name, ok := sess.validLocalName(level)
 			switch {
 			case p.Name == "":
 				name, ok = "", true

@@ -29,7 +29,7 @@ func TestNames(t *testing.T) {
 	} {
 		sess := &session{delimiter: c.delimiter}
 		sess.noteSpellings([]imapclient.Entry{{Name: c.theirs}})
-		got, ok := sess.localName(c.theirs)
+		got, ok := sess.validLocalName(c.theirs)
 		if ok != (c.ours != "") || ok && (got != c.ours || sess.serverName(got) != c.theirs) {
 			t.Errorf("%q with %q: %q, %v", c.theirs, c.delimiter, got, ok)
 		}
@@ -75,7 +75,7 @@ func TestNamesAreDifferent(t *testing.T) {
 	rapid.Check(t, func(t *rapid.T) {
 		sess := &session{delimiter: rapid.SampledFrom([]string{".", "/", `\`, ""}).Draw(t, "delimiter")}
 		name := rapid.StringMatching(`[a-z./\\äI]{1,12}`).Draw(t, "name")
-		if own, ok := sess.localName(name); ok && sess.serverName(own) != name {
+		if own, ok := sess.validLocalName(name); ok && sess.serverName(own) != name {
 			t.Fatalf("%q became %q, and back %q", name, own, sess.serverName(own))
 		}
 	})

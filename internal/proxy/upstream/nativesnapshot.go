@@ -36,7 +36,7 @@ func (n *nativeSource) snapshot(ctx context.Context, client *clientSelect) (*mai
 		Info: mailstore.Info{
 			ID:          n.box.ID,
 			Account:     n.box.Account,
-			Name:        swapDelimiters(n.box.name, n.box.session.delimiter),
+			Name:        toLocalName(n.box.name, n.box.session.delimiter),
 			UIDValidity: s.UIDValidity,
 			ModSeq:      s.HighestModSeq,
 			Counts:      counts(s, nil),

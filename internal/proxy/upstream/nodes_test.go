@@ -43,6 +43,7 @@ func newTestCluster(t *testing.T, addr string, names ...string) *testCluster {
 				own(events)
 				w.tell(name, events)
 			}
+			o.Hints = o.Publish
 		})
 		w.mu.Lock()
 		w.nodes[name] = n
@@ -136,7 +137,7 @@ func (w *testCluster) publisher(t *testing.T, id mailbox.ID) string {
 		defer w.mu.Unlock()
 		publishers = nil
 		for name, n := range w.nodes {
-			if b, err := n.store.box(t.Context(), id, "test"); err == nil && b.isPublisher.Load() {
+			if b, err := n.store.box(n.context(), id, "test"); err == nil && b.isPublisher.Load() {
 				publishers = append(publishers, name)
 			}
 		}
@@ -178,7 +179,7 @@ func TestOnePublisher(t *testing.T) {
 				if !slices.Contains(sel.Permanent, imap.FlagWildcard) {
 					word, op = map[string]imap.Flag{"a": imap.FlagAnswered, "b": imap.FlagDraft, "c": imap.FlagFlagged}[name], imap.StoreFlagsSet
 				}
-				f, err := n.store.UpdateFlags(t.Context(), id, imap.UIDSet{{Start: 1, Stop: 1 << 31}}, mailstore.FlagUpdate{Op: op, Flags: mailbox.NewFlags(word)})
+				f, err := n.store.UpdateFlags(n.context(), id, imap.UIDSet{{Start: 1, Stop: 1 << 31}}, mailstore.FlagUpdate{Op: op, Flags: mailbox.NewFlags(word)})
 				if err != nil || f.Change == nil {
 					t.Fatalf("%s (publisher %s): %v", name, publisher, err)
 				}
@@ -217,7 +218,7 @@ func TestSnapshotIsNew(t *testing.T) {
 			for name, n := range w.nodes {
 				do(t, writer, appendTo("INBOX"))
 				want := truth(t, c, "INBOX")
-				if s, err := n.store.Snapshot(t.Context(), id); err != nil || int(s.Counts.Messages) != len(want) {
+				if s, err := n.store.Snapshot(n.context(), id); err != nil || int(s.Counts.Messages) != len(want) {
 					t.Fatalf("%s, at the %dth time: %+v, %v; there are %d", name, i+1, s, err, len(want))
 				}
 			}

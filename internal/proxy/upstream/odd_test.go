@@ -1,7 +1,6 @@
 package upstream
 
 import (
-	"context"
 	"errors"
 	"fmt"
 	"slices"
@@ -122,58 +121,60 @@ func TestMoveWithoutMove(t *testing.T) {
 		same(t, "moved", fmt.Sprint(m.Source, m.Dest, m.UIDValidity), "1:2,5 11:13 7")
 		same(t, "commands", st.came(), []string{`SELECT "INBOX"`, "UID SEARCH UID 1:100", "UID SEARCH UID 1:100 DELETED", `UID COPY 1:2,5 "Other"`,
 			`UID STORE 1:2,5 +FLAGS.SILENT (\Deleted)`, "UID EXPUNGE 1:2,5"})
-		same(t, "lacks", s.Traits(s.accountID, nil).Lacks&(mailstore.Moving|mailstore.UIDPlus), mailstore.Ability(0))
+		same(t, "lacks", s.traits().Lacks&(mailstore.Moving|mailstore.UIDPlus), mailstore.Ability(0))
 	})
 	oddServer(t, "", nil, nil, func(s *testStore, st *scriptedServer) {
 		s.login()
 		from, to := s.lookup("INBOX").ID, s.lookup("Other").ID
 		_, err := s.Move(s.Context(), from, to, uidRange(1, 100))
 		s.kind(err, mailbox.Cannot)
-		same(t, "lacks", s.Traits(s.accountID, nil).Lacks&(mailstore.Moving|mailstore.UIDPlus), mailstore.Moving|mailstore.UIDPlus)
+		same(t, "lacks", s.traits().Lacks&(mailstore.Moving|mailstore.UIDPlus), mailstore.Moving|mailstore.UIDPlus)
 	})
 }
 
 // TestWritesAreDoneOnce ends the connection during a command: the command may be sent again only if
 // repeating it is harmless.
 func TestWritesAreDoneOnce(t *testing.T) {
-	ctx := context.Background()
 	for name, c := range map[string]struct {
 		do      func(s *testStore, box, other mailbox.ID) error
 		command string // prefix of the command
 		again   bool
 	}{
 		"flags": {func(s *testStore, box, _ mailbox.ID) error {
-			_, err := s.UpdateFlags(ctx, box, uidRange(1, 2), mailstore.FlagUpdate{Op: imap.StoreFlagsAdd, Flags: mailbox.NewFlags("x")})
+			_, err := s.UpdateFlags(s.Context(), box, uidRange(1, 2), mailstore.FlagUpdate{Op: imap.StoreFlagsAdd, Flags: mailbox.NewFlags("x")})
 			return err
 		}, "UID STORE", false},
 		"flags unless changed": {func(s *testStore, box, _ mailbox.ID) error {
 			s.boxes[box][0].Line = 1
 			since := mailbox.ModSeq(5)
-			_, err := s.UpdateFlags(ctx, box, uidRange(1, 2), mailstore.FlagUpdate{Op: imap.StoreFlagsAdd, Flags: mailbox.NewFlags("x"), UnchangedSince: &since})
+			_, err := s.UpdateFlags(s.Context(), box, uidRange(1, 2), mailstore.FlagUpdate{Op: imap.StoreFlagsAdd, Flags: mailbox.NewFlags("x"), UnchangedSince: &since})
 			return err
 		}, "UID STORE", false},
-		"expunge": {func(s *testStore, box, _ mailbox.ID) error { _, err := s.Expunge(ctx, box, uidRange(1, 2)); return err }, "UID EXPUNGE", false},
+		"expunge": {func(s *testStore, box, _ mailbox.ID) error {
+			_, err := s.Expunge(s.Context(), box, uidRange(1, 2))
+			return err
+		}, "UID EXPUNGE", false},
 		"copy": {func(s *testStore, box, other mailbox.ID) error {
-			_, err := s.Copy(ctx, box, other, uidRange(1, 2))
+			_, err := s.Copy(s.Context(), box, other, uidRange(1, 2))
 			return err
 		}, "UID COPY", false},
 		"move": {func(s *testStore, box, other mailbox.ID) error {
-			_, err := s.Move(ctx, box, other, uidRange(1, 2))
+			_, err := s.Move(s.Context(), box, other, uidRange(1, 2))
 			return err
 		}, "UID MOVE", false},
 		"append": {func(s *testStore, box, _ mailbox.ID) error {
-			d, err := s.Receive(ctx, strings.NewReader("x"), 1)
+			d, err := s.Receive(s.Context(), strings.NewReader("x"), 1)
 			s.must(err)
-			_, err = s.Append(ctx, box, []mailstore.Incoming{{Draft: d}})
+			_, err = s.Append(s.Context(), box, []mailstore.Incoming{{Draft: d}})
 			return err
 		}, "APPEND", false},
 		"create": {func(s *testStore, _, _ mailbox.ID) error {
-			_, err := s.Create(ctx, s.accountID, "New", nil)
+			_, err := s.Create(s.Context(), s.accountID, "New", nil)
 			return err
 		}, "CREATE", false},
-		"delete":    {func(s *testStore, _, _ mailbox.ID) error { return s.Delete(ctx, s.accountID, "Other") }, "DELETE", false},
-		"rename":    {func(s *testStore, _, _ mailbox.ID) error { return s.Rename(ctx, s.accountID, "Other", "New") }, "RENAME", false},
-		"subscribe": {func(s *testStore, _, _ mailbox.ID) error { return s.Subscribe(ctx, s.accountID, "Other", true) }, "SUBSCRIBE", true},
+		"delete":    {func(s *testStore, _, _ mailbox.ID) error { return s.Delete(s.Context(), s.accountID, "Other") }, "DELETE", false},
+		"rename":    {func(s *testStore, _, _ mailbox.ID) error { return s.Rename(s.Context(), s.accountID, "Other", "New") }, "RENAME", false},
+		"subscribe": {func(s *testStore, _, _ mailbox.ID) error { return s.Subscribe(s.Context(), s.accountID, "Other", true) }, "SUBSCRIBE", true},
 	} {
 		t.Run(name, func(t *testing.T) {
 			sent, die, deaf := 0, "", true
@@ -196,7 +197,7 @@ func TestWritesAreDoneOnce(t *testing.T) {
 				s.login()
 				box, other := s.lookup("INBOX").ID, s.lookup("Other").ID
 				// The connection was used before, and has the mailbox selected.
-				s.must(s.boxes[box][0].session.Run(ctx, connpool.Need{}, func(c *imapclient.Conn) error { return c.Do(ctx, &imapclient.Select{Mailbox: "INBOX"}) }))
+				s.must(s.boxes[box][0].session.Run(s.Context(), connpool.Need{}, func(c *imapclient.Conn) error { return c.Do(s.Context(), &imapclient.Select{Mailbox: "INBOX"}) }))
 				st.set(func() { die = c.command })
 				err := c.do(s, box, other)
 				switch {
@@ -210,7 +211,7 @@ func TestWritesAreDoneOnce(t *testing.T) {
 				}
 				// If the connection dies before the command, the command must be sent on a new
 				// connection.
-				s.must(s.boxes[box][0].session.Run(ctx, connpool.Need{}, func(c *imapclient.Conn) error { return c.Do(ctx, &imapclient.Select{Mailbox: "INBOX"}) }))
+				s.must(s.boxes[box][0].session.Run(s.Context(), connpool.Need{}, func(c *imapclient.Conn) error { return c.Do(s.Context(), &imapclient.Select{Mailbox: "INBOX"}) }))
 				st.set(func() { die, sent = "NOOP", 0 })
 				if name == "flags unless changed" {
 					s.boxes[box][0].Line = 0
@@ -284,7 +285,7 @@ func TestListOfOddServers(t *testing.T) {
 		hidden, old := s.lookup("INBOX/hidden"), s.lookup("INBOX/ghost")
 		same(t, "names", s.names(), []string{"INBOX", "INBOX/a.b", "INBOX/broken", "(INBOX/gone)", "INBOX/top/Sent+",
 			"other.delimiter", "what/\u2060/\u2060", "x/\u2060/y"})
-		same(t, "namespaces", *s.Traits(s.accountID, nil).Namespaces, imap.NamespaceData{Personal: []imap.NamespaceDescriptor{{Prefix: "INBOX/", Delim: '/'}}})
+		same(t, "namespaces", *s.traits().Namespaces, imap.NamespaceData{Personal: []imap.NamespaceDescriptor{{Prefix: "INBOX/", Delim: '/'}}})
 		list, err := s.List(s.Context(), s.accountID)
 		s.must(err)
 		same(t, "special use", list[4].SpecialUse, []imap.MailboxAttr{imap.MailboxAttrSent})
@@ -342,7 +343,7 @@ func TestSelectIsRepeated(t *testing.T) {
 			oddServer(t, "", reply, nil, func(s *testStore, _ *scriptedServer) {
 				s.login()
 				s.lookup("Sent")
-				info, err := s.Traits(s.accountID, nil).Backend.BeginSelect(false).Find(s.Context(), "Sent")
+				info, err := s.traits().Backend.BeginSelect(false).Find(s.Context(), "Sent")
 				s.must(err)
 				same(t, "UIDVALIDITY", info.UIDValidity, 7)
 				same(t, "attempts", attempts, 2)
@@ -440,7 +441,7 @@ func TestOneMailboxWithoutModSeqs(t *testing.T) {
 	for caps, want := range map[string][3]bool{"ENABLE CONDSTORE QRESYNC": {false, false, true}, "CONDSTORE": {true, false, false}} {
 		oddServer(t, caps, reply, nil, func(s *testStore, st *scriptedServer) {
 			s.login()
-			lacks := s.Traits(s.accountID, nil).Lacks&mailstore.ModSeqs != 0
+			lacks := s.traits().Lacks&mailstore.ModSeqs != 0
 			same(t, caps, [3]bool{lacks, s.lookup("INBOX").NoModSeqs, s.lookup("Other").NoModSeqs}, want)
 		})
 	}

@@ -1,7 +1,6 @@
 package upstream
 
 import (
-	"context"
 	"errors"
 	"net/netip"
 	"strings"
@@ -130,15 +129,16 @@ func TestLogins(t *testing.T) {
 		s.lookup("INBOX")
 		s.EndLogin(s.accountID)
 		_, err := s.Lookup(s.Context(), s.accountID, "INBOX")
-		s.kind(err, mailbox.NonExistent)
+		s.kind(err, mailbox.Unavailable)
 		_, err = s.Snapshot(s.Context(), box)
-		s.kind(err, mailbox.NonExistent)
+		s.kind(err, mailbox.Unavailable)
+		same(t, "accounts and mailboxes in memory", len(s.accounts)+len(s.boxes)+len(s.tracked), 0)
 		if open, _ := st.count(); open != 0 {
 			t.Errorf("%d connections are open", open)
 		}
 		_, err = sess.Get(s.Context(), connpool.Need{})
 		s.kind(err, mailbox.Unavailable)
-		same(t, "lacks", s.Traits(s.accountID, nil).Lacks, ^mailstore.Ability(0))
+		same(t, "lacks", s.traits().Lacks, ^mailstore.Ability(0))
 		s.EndLogin(s.accountID)
 		s.login()
 		same(t, "ID", s.lookup("INBOX").ID, box)
@@ -163,7 +163,7 @@ func TestLoginAgain(t *testing.T) {
 		time.Sleep(30 * time.Second)
 		s.login()
 		same(t, "commands", len(st.came()), 0)
-		_, err := s.box(context.Background(), box, "test")
+		_, err := s.box(s.Context(), box, "test")
 		s.must(err)
 		time.Sleep(time.Minute) // a login keeps the account open for as long as it lasts
 		s.lookup("INBOX")

@@ -122,7 +122,7 @@ func (r remote) Pass(ctx context.Context, command mailstore.Passed, to io.Writer
 func (s *Store) newPassing(ctx context.Context, account mailbox.AccountID, command mailstore.Passed, to io.Writer) (*passing, error) {
 	p := &passing{Passed: command, store: s, session: s.session(ctx, account), to: to}
 	if p.session == nil {
-		return nil, s.noUser(ctx, passOp)
+		return nil, s.noUser(ctx)
 	}
 	p.names, p.shares = harmless[p.Name]
 	p.Arguments = p.session.serverArguments(p.names, p.Arguments, p.UTF8)
@@ -159,7 +159,7 @@ func (p *passing) command() *imapclient.Raw {
 		Arguments: p.Arguments,
 		To:        p.to,
 		UTF8:      p.UTF8,
-		Local:     func(name string) string { return p.session.clientName(swapDelimiters(name, p.session.delimiter)) },
+		Local:     func(name string) string { return p.session.clientName(toLocalName(name, p.session.delimiter)) },
 	}
 }
 

@@ -61,7 +61,7 @@ func TestPass(t *testing.T) {
 
 		got, reply = pass(mailstore.Passed{Name: "UID X", Arguments: words("3"), Selected: box, ReadOnly: true})
 		same(s.T, "response", got, "* X 7\r\n")
-		alerts, _ := s.Traits(s.accountID, nil).Backend.Alerts(0)
+		alerts, _ := s.traits().Backend.Alerts(0)
 		same(s.T, "alerts", alerts, []string{"listen"})
 		same(s.T, "reply", reply, mailstore.PassedReply{Type: imap.StatusResponseTypeNo, Code: "CANNOT", Text: "no"})
 		same(s.T, "commands", st.came(), []string{`LOGIN "ada" "secret"`, `LIST "" ""`, `EXAMINE "INBOX"`, "UID X 3"})

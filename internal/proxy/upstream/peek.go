@@ -111,7 +111,7 @@ func (p *Peeker) List(ctx context.Context) ([]mailstore.Info, error) {
 	p.acc.noteSpellings(list.Entries)
 	var infos []mailstore.Info
 	for _, e := range list.Entries {
-		name, usable := p.acc.localName(e.Name)
+		name, usable := p.acc.validLocalName(e.Name)
 		if usable && e.Selectable() {
 			infos = append(infos, mailstore.Info{Account: p.acc.id, Name: name, SpecialUse: specialUses(e.Attrs)})
 		}

@@ -22,24 +22,23 @@ func TestFewPerAddress(t *testing.T) {
 		log := &logLines{times: map[string]int{}}
 		st := newLoginServer(t, "", nil)
 		st.most = allowed
-		s := &testStore{T: t, Store: Open(StoreOptions{Servers: []ServerOptions{options(st.o.Dialer)}, Log: zerolog.New(log)})}
+		s := &testStore{T: t}
+		s.Store, s.bus = openWithBus(t, StoreOptions{Servers: []ServerOptions{options(st.o.Dialer)}, Log: zerolog.New(log)})
 		defer s.Close()
-		var accounts []mailbox.AccountID
+		var logins []mailbox.User
 		for i := range users {
 			name := fmt.Sprint("user", i)
 			u, err := s.LogInAs(s.Context(), name, "secret")
 			s.must(err)
-			accounts = append(accounts, u.Account)
-			info, err := s.Lookup(s.Context(), u.Account, "INBOX")
-			s.must(err)
-			s.Cleanup(s.Watch(info.ID))
+			logins = append(logins, u)
+			s.use(u)
+			s.Cleanup(s.Watch(s.lookup("INBOX").ID))
 			pass(time.Second)
 		}
 		for range 20 {
-			for _, a := range accounts {
-				if _, err := s.Lookup(s.Context(), a, "INBOX"); err != nil {
-					t.Fatal(err)
-				}
+			for _, u := range logins {
+				s.use(u)
+				s.lookup("INBOX")
 				synctest.Wait() // a watcher that has lost its connection must not race with the next user
 			}
 			pass(time.Minute)

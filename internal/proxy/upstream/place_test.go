@@ -29,12 +29,12 @@ func TestMovedUser(t *testing.T) {
 		defer f.Close()
 		f.at("ada", "one")
 		f.at("bob", "two")
-		id, err := f.client("ada", "secret")
+		u, err := f.client("ada", "secret")
 		f.must(err)
 		_, err = f.client("bob", "secret")
 		f.must(err)
 		same(t, "connections", f.connections(), []string{"ada one", "bob two"})
-		f.accountID = id
+		f.use(u)
 		box := f.lookup("INBOX").ID
 		defer f.Watch(box)()
 
@@ -49,7 +49,8 @@ func TestMovedUser(t *testing.T) {
 		again, err := f.client("ada", "secret")
 		f.must(err)
 		same(t, "connections after the move", f.connections(), []string{"ada two"}) // bob's has been idle for too long
-		same(t, "account", again, id)
+		same(t, "account", again.Account, u.Account)
+		f.use(again)
 		same(t, "mailbox", f.lookup("INBOX").ID, box)
 		if took := time.Since(begun) - time.Minute; took > evictInterval {
 			t.Errorf("the move took %s", took)
@@ -61,7 +62,7 @@ func TestMovedUser(t *testing.T) {
 		f.must(err)
 		same(t, "connections after a kick", f.connections(), []string{"ada one"})
 		f.at("ada", "two")
-		f.leave(id)
+		f.leave(u)
 		pass(time.Hour)
 		same(t, "connections at last", f.connections(), []string(nil))
 		same(t, "affinities", len(f.Store.serverList()[0].placed.affinities), 1)
@@ -86,9 +87,9 @@ func TestServerDown(t *testing.T) {
 			_, err := f.client("ada", "secret")
 			f.kind(err, mailbox.Unavailable)
 			for _, user := range []string{"bob", "eve"} {
-				id, err := f.client(user, "secret")
+				u, err := f.client(user, "secret")
 				f.must(err)
-				f.leave(id)
+				f.leave(u)
 			}
 		}
 		same(t, "attempts", f.servers["one:143"].dials, 3)
@@ -184,9 +185,9 @@ func TestOtherCredentials(t *testing.T) {
 			l.Pool = new(imapclient.PasswordLogin("bob*proxy", "sesame"))
 			l.Verified = true
 		}
-		id, err := f.client("bob", "secret")
+		u, err := f.client("bob", "secret")
 		f.must(err)
-		f.accountID = id
+		f.use(u)
 		f.must(f.another())
 		logins := slices.DeleteFunc(f.servers["one:143"].came(), func(c string) bool { return !strings.HasPrefix(c, "LOGIN") })
 		same(t, "logins", logins, []string{`LOGIN "bob*proxy" "sesame"`, `LOGIN "bob*proxy" "sesame"`})
@@ -221,12 +222,12 @@ func TestLeaveAndLost(t *testing.T) {
 				}
 			}
 			f.places["ada"] = p
-			id, err := f.client("ada", "secret")
+			u, err := f.client("ada", "secret")
 			f.must(err)
 			_, err = f.client("ada", "secret") // the second place is the same server, and is released at once
 			f.must(err)
 			same(t, "released", released, 1)
-			work, err := f.latestSession(id).Get(t.Context(), connpool.Need{})
+			work, err := f.latestSession(u.Account).Get(t.Context(), connpool.Need{})
 			f.must(err)
 			f.at("ada", "two")
 			close(take)
@@ -314,11 +315,11 @@ func TestManyMoves(t *testing.T) {
 			clients.Go(func() {
 				for range 50 {
 					time.Sleep(rand.N(3 * time.Second))
-					id, err := f.client(user, "secret")
+					u, err := f.client(user, "secret")
 					if err == nil {
-						_, err = f.Lookup(t.Context(), id, "INBOX")
+						_, err = f.Lookup(mailbox.WithCredential(t.Context(), u.Credential), u.Account, "INBOX")
 						time.Sleep(rand.N(3 * time.Second))
-						f.leave(id)
+						f.leave(u)
 					} else {
 						f.kind(err, mailbox.Unavailable)
 					}

@@ -39,28 +39,15 @@ func (s *Store) publishEnd(b *box, e mailbox.Event) {
 func (s *Store) publishEvent(b *box, e mailbox.Event, public bool) {
 	s.mu.Lock()
 	group := b.session.watcher
-	watchedByID := s.watches[b.ID] > 0
 	s.mu.Unlock()
 	s.tellTracker(b, e)
-	here := s.deliverHere()
-	if watchedByID && !public && here != nil { // by a program that does not use TrackedID
-		here([]mailbox.Event{e})
-	}
 	onlyProgress := e.Change != nil && changeform.LacksPrev(e.Change)
 	if group != nil && !onlyProgress {
-		group.noteChange(swapDelimiters(b.name, b.session.delimiter))
+		group.noteChange(toLocalName(b.name, b.session.delimiter))
 	}
 	if public {
 		s.publish([]mailbox.Event{e})
 	}
-}
-
-// deliverHere returns the function that passes events to the listeners on this node, or nil.
-func (s *Store) deliverHere() func([]mailbox.Event) {
-	if s.o.Here != nil {
-		return s.o.Here
-	}
-	return s.o.Publish
 }
 
 // tellTracker passes an event to the tracker of the mailbox's session, and reports whether there is one.
@@ -68,12 +55,10 @@ func (s *Store) tellTracker(b *box, e mailbox.Event) bool {
 	s.mu.Lock()
 	tracked := s.watches[b.trackedID] > 0
 	s.mu.Unlock()
-	here := s.deliverHere()
-	if !tracked || here == nil {
-		return false
+	if tracked {
+		s.o.Here([]mailbox.Event{b.forTracker(e)})
 	}
-	here([]mailbox.Event{b.forTracker(e)})
-	return true
+	return tracked
 }
 
 // forTracker returns the copy of an event that only the mailbox's tracker gets.
@@ -88,10 +73,8 @@ func (s *Store) publish(events []mailbox.Event) {
 	if s.hasListeners() {
 		s.addUserNames(events)
 	}
-	if s.o.Publish != nil {
-		s.o.Publish(events)
-	}
-	if s.o.Listen == nil || s.o.Publish == nil {
+	s.o.Publish(events)
+	if s.o.Listen == nil {
 		s.tellSessions(events)
 	}
 }

@@ -230,7 +230,7 @@ func TestAlerts(t *testing.T) {
 	const alert = "* OK [ALERT] nearly full\n"
 	oddServer(t, "", replying(map[string]string{"LOGIN": alert, "SUBSCRIBE": alert + "$ OK [ALERT] moved\n"}), nil, func(s *testStore, _ *scriptedServer) {
 		s.login()
-		source := s.Traits(s.accountID, nil).Backend
+		source := s.traits().Backend
 		texts, cursor := source.Alerts(0)
 		same(t, "after the login", texts, []string{"nearly full"})
 		s.must(s.Subscribe(s.Context(), s.accountID, "Other", true))

@@ -41,7 +41,7 @@ func (s *Store) quotaRoots(
 ) (list []mailbox.SharedQuota, err error) {
 	sess := s.session(ctx, account)
 	if sess == nil {
-		return nil, s.noUser(ctx, op)
+		return nil, s.noUser(ctx)
 	}
 	if !sess.can(imap.CapQuota) {
 		return nil, nil

@@ -142,7 +142,8 @@ func hintsBetweenModes(t *testing.T, address string) {
 	inBox, inInbox := l.relayed(nil, box), l.relayed(nil, imaprelay.Mailbox{Name: mailbox.Inbox, UIDValidity: 1})
 	u, err := l.store.LogIn(t.Context(), relayLabLogin(nil))
 	must(err)
-	info, err := l.store.Lookup(t.Context(), u.Account, name)
+	ctx := mailbox.WithCredential(t.Context(), u.Credential)
+	info, err := l.store.Lookup(ctx, u.Account, name)
 	must(err)
 
 	inBox.Changed(box)
@@ -150,7 +151,7 @@ func hintsBetweenModes(t *testing.T, address string) {
 		t.Errorf("got hints for %v, %d of them for the writer; want %v, and none", l.hinted, inBox.hints.Load(), info.ID)
 	}
 	flagged := mailstore.FlagUpdate{Op: imap.StoreFlagsAdd, Flags: mailbox.Flags{System: mailbox.Flagged}}
-	_, err = l.store.UpdateFlags(t.Context(), info.ID, imap.UIDSetNum(1), flagged)
+	_, err = l.store.UpdateFlags(ctx, info.ID, imap.UIDSetNum(1), flagged)
 	must(err)
 	if inBox.hints.Load() == 0 || inInbox.hints.Load() > 0 {
 		t.Errorf("got %d hints in the mailbox and %d in INBOX, want some and none", inBox.hints.Load(), inInbox.hints.Load())

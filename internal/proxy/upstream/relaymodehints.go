@@ -25,7 +25,7 @@ func (r *Relays) Hint(user string) {
 		return
 	}
 	for _, name := range hintedNames(user) { // the Store has published nothing
-		r.store.sendHints([]mailbox.Event{deliveryHint(name)})
+		r.store.o.Hints([]mailbox.Event{deliveryHint(name)})
 	}
 }
 
@@ -44,7 +44,7 @@ func (s *relayedSession) Changed(box imaprelay.Mailbox) {
 	s.lastHint.Store(line)
 	if box.UIDValidity == 0 {
 		name := strings.ToLower(a.name)
-		store.sendHints([]mailbox.Event{hintEvent(hintKey(name), a.nameID(box.Name, 0), line)})
+		store.o.Hints([]mailbox.Event{hintEvent(hintKey(name), a.nameID(box.Name, 0), line)})
 		if store.isAlone() {
 			store.hintHere(name) // watchers do not listen then
 		}
@@ -54,7 +54,7 @@ func (s *relayedSession) Changed(box imaprelay.Mailbox) {
 	if box.ID != "" { // watchers use it if they trust it, see lastingIDs
 		events = append(events, hintEvent(a.id, a.objectID(box.ID), line))
 	}
-	store.sendHints(events)
+	store.o.Hints(events)
 }
 
 func (a *relayedAccount) nameID(name string, uidValidity uint32) mailbox.ID {

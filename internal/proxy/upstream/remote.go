@@ -29,13 +29,9 @@ type remote struct {
 	session *session // nil if the session had ended when the remote was made
 }
 
-// newRemote returns the remote for the clients with a credential, which may be nil.
+// newRemote returns the remote for the clients with a credential. If that is nil, its requests fail.
 func (s *Store) newRemote(account mailbox.AccountID, credential mailbox.Credential) remote {
-	r := remote{store: s, id: account, client: credential, session: s.sessionOf(credential, account)}
-	if r.session != nil {
-		r.client = r.session.Credential
-	}
-	return r
+	return remote{store: s, id: account, client: credential, session: s.sessionOf(credential, account)}
 }
 
 // context binds ctx to the session.

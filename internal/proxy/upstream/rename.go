@@ -21,7 +21,7 @@ func (s writer) Rename(ctx context.Context, account mailbox.AccountID, from, to 
 	const op = "rename mailbox"
 	sess := s.session(ctx, account)
 	if sess == nil {
-		return s.noUser(ctx, op)
+		return s.noUser(ctx)
 	}
 	if err := mailbox.CheckName(to); err != nil {
 		return err

@@ -24,7 +24,7 @@ func (s *testStore) hold(address string, auth imapclient.Auth) (mailbox.Credenti
 	s.must(err)
 	h := testHolder{make(chan *mailbox.Error, 1)}
 	u.Credential.Hold(h)
-	s.accountID = u.Account
+	s.use(u)
 	return u.Credential, h
 }
 

@@ -36,6 +36,11 @@ func TestTooManyConnections(t *testing.T) {
 	})
 }
 
+// A recordingHolder is a client that records why its credential has ended.
+type recordingHolder struct{ err error }
+
+func (h *recordingHolder) Revoked(why *mailbox.Error) { h.err = why }
+
 // TestWaitingWithAnOldPassword checks sessions whose last watching connection ends after the server
 // has begun to refuse the user's credentials. Sessions on this node must end, so that clients log
 // in again. Sessions on other nodes go on. If the server refuses only the master user, all
@@ -44,12 +49,12 @@ func TestWaitingWithAnOldPassword(t *testing.T) {
 	for name, c := range map[string]struct {
 		answer string
 		master *Master
-		want   int // number of events
+		ends   bool
 	}{
-		"expired":          {"$ NO [AUTHENTICATIONFAILED] expired\n", nil, 1},
-		"without a reason": {"$ NO AUTHENTICATE failed.\n", nil, 1},
-		"master":           {"$ NO [AUTHENTICATIONFAILED] no\n", &Master{User: "root", Password: "toor", Separator: "*"}, 0},
-		"unavailable":      {"$ NO [UNAVAILABLE] later\n", nil, 0},
+		"expired":          {"$ NO [AUTHENTICATIONFAILED] expired\n", nil, true},
+		"without a reason": {"$ NO AUTHENTICATE failed.\n", nil, true},
+		"master":           {"$ NO [AUTHENTICATIONFAILED] no\n", &Master{User: "root", Password: "toor", Separator: "*"}, false},
+		"unavailable":      {"$ NO [UNAVAILABLE] later\n", nil, false},
 	} {
 		t.Run(name, func(t *testing.T) {
 			refuse := false
@@ -63,9 +68,9 @@ func TestWaitingWithAnOldPassword(t *testing.T) {
 				return ""
 			}, nil, func(s *testStore, st *scriptedServer) {
 				s.master = c.master
-				var told []mailbox.Event
-				s.o.Here = func(events []mailbox.Event) { told = append(told, events...) }
 				s.login()
+				var client recordingHolder
+				s.credential.Hold(&client)
 				box := s.lookup("INBOX").ID
 				defer s.Watch(box)()
 				pass(time.Minute)
@@ -76,13 +81,17 @@ func TestWaitingWithAnOldPassword(t *testing.T) {
 					}
 				})
 				pass(10 * time.Minute)
-				if len(told) != c.want || c.want > 0 && (told[0].Mailbox != box || told[0].Kind != mailbox.EventUIDValidityChanged) {
-					t.Errorf("events on this node: %+v", told)
+				same(t, "the client must log in again", client.err != nil, c.ends)
+				if c.ends {
+					s.kind(client.err, mailbox.NoPerm)
 				}
 				same(t, "published", s.published(), []string(nil))
 				st.set(func() { refuse = false })
 				s.login()
 				s.lookup("INBOX")
+				if c.ends {
+					defer s.Watch(box)() // the client selects it again
+				}
 				pass(time.Minute)
 				same(t, "followed again", s.Stats()[0].Watching, 1)
 			})

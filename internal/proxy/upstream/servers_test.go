@@ -2,6 +2,7 @@ package upstream
 
 import (
 	"bytes"
+	"context"
 	"crypto/tls"
 	"errors"
 	"fmt"
@@ -18,6 +19,7 @@ import (
 	"github.com/starling-mail/starling/e2e/dovecot"
 	"github.com/starling-mail/starling/e2e/testhost"
 	"github.com/starling-mail/starling/e2e/upstreamtest"
+	"github.com/starling-mail/starling/eventbus"
 	"github.com/starling-mail/starling/internal/format/uidset"
 	"github.com/starling-mail/starling/internal/mailstore"
 	"github.com/starling-mail/starling/internal/proxy/connpool"
@@ -29,9 +31,11 @@ import (
 type testStore struct {
 	*testing.T
 	*Store
-	accountID mailbox.AccountID
-	direct    *imapclient.Conn // a connection to the server without the Store
-	master    *Master          // for the further connections of adaLogin; may be nil
+	bus        *eventbus.Bus
+	accountID  mailbox.AccountID
+	credential mailbox.Credential
+	direct     *imapclient.Conn // a connection to the server without the Store
+	master     *Master          // for the further connections of adaLogin; may be nil
 
 	mu     sync.Mutex
 	events []mailbox.Event
@@ -41,19 +45,48 @@ func options(d *imapclient.Dialer) ServerOptions {
 	return ServerOptions{Name: "mail", Options: connpool.DefaultOptions(d), Serves: func(string) bool { return true }}
 }
 
+// openWithBus opens a Store with an event bus, as a node does, until the end of the test.
+func openWithBus(t testing.TB, o StoreOptions) (*Store, *eventbus.Bus) {
+	bus := eventbus.New(eventbus.Options{Log: zerolog.Nop()})
+	o.ConnectBus(bus)
+	o.Spool.Dir = t.TempDir()
+	s := Open(o)
+	t.Cleanup(func() {
+		if err := s.Close(); err != nil {
+			t.Error(err)
+		}
+		bus.Close(context.Background())
+	})
+	return s, bus
+}
+
 func openTestStore(t *testing.T, o ServerOptions) *testStore {
 	s := &testStore{T: t}
-	s.Store = Open(StoreOptions{Servers: []ServerOptions{o}, Log: zerolog.Nop(), Spool: SpoolOptions{Dir: t.TempDir()}, Publish: func(events []mailbox.Event) {
+	s.Store, s.bus = openWithBus(t, StoreOptions{Servers: []ServerOptions{o}, Log: zerolog.Nop(), Publish: func(events []mailbox.Event) {
 		s.mu.Lock()
 		defer s.mu.Unlock()
 		s.events = append(s.events, events...)
 	}})
-	t.Cleanup(func() {
-		if err := s.Store.Close(); err != nil {
-			t.Error(err)
-		}
-	})
 	return s
+}
+
+// use makes the helpers act as a client of this login.
+func (s *testStore) use(u mailbox.User) {
+	s.accountID = u.Account
+	s.credential = u.Credential
+}
+
+// Context names the client's credential, as package imapserver does for each command.
+func (s *testStore) Context() context.Context {
+	return mailbox.WithCredential(s.T.Context(), s.credential)
+}
+
+// traits returns the account's traits for the client.
+func (s *testStore) traits() mailstore.Traits { return s.Traits(s.accountID, s.credential) }
+
+// Watch watches a mailbox as the client's tracker does.
+func (s *testStore) Watch(id mailbox.ID) (stop func()) {
+	return s.Store.Watch(s.traits().Backend.TrackedID(id))
 }
 
 // adaLogin returns a login of ada.
@@ -72,7 +105,7 @@ func (s *testStore) login() {
 	if err != nil {
 		s.Fatal(err)
 	}
-	s.accountID = u.Account
+	s.use(u)
 }
 
 // published returns the events since the last call, except Changes.
@@ -278,7 +311,7 @@ func TestMailboxesOfServers(t *testing.T) {
 		}
 
 		// Another client creates a mailbox with the same name.
-		theirs := swapDelimiters(next, s.latestSession(s.accountID).delimiter)
+		theirs := toLocalName(next, s.latestSession(s.accountID).delimiter)
 		old := s.lookup(next)
 		s.must(s.direct.Do(ctx, &imapclient.Delete{Mailbox: theirs}))
 		s.names()
@@ -294,7 +327,7 @@ func TestMailboxesOfServers(t *testing.T) {
 			s.closeAccount(acc) // as after the time Trust
 		}
 		_, err = s.Lookup(ctx, s.accountID, "INBOX")
-		s.kind(err, mailbox.NonExistent)
+		s.kind(err, mailbox.Unavailable)
 		if len(s.boxes) != 0 || len(s.accounts) != 0 {
 			s.Errorf("%d mailboxes and %d users are kept", len(s.boxes), len(s.accounts))
 		}
@@ -365,13 +398,13 @@ func TestMessagesOfServers(t *testing.T) {
 		s.must(err)
 		same(s.T, "copied", c.Source, uidRange(4, 9))
 		same(s.T, "as", c.Dest, uidRange(1, 6))
-		same(s.T, "copies", s.mails(swapDelimiters(other.Name, s.latestSession(s.accountID).delimiter)), []string{`1 \Draft`, `2 \Draft`, "3" + flags, "4" + flags, `5 \Flagged`, "6"})
+		same(s.T, "copies", s.mails(toLocalName(other.Name, s.latestSession(s.accountID).delimiter)), []string{`1 \Draft`, `2 \Draft`, "3" + flags, "4" + flags, `5 \Flagged`, "6"})
 		m, err := s.Move(ctx, inbox.ID, other.ID, append(uidRange(1, 1), uidRange(6, 90)...))
 		s.must(err)
 		same(s.T, "moved", uidset.Count(m.Source), 5)
 		same(s.T, "to", m.Dest, uidRange(7, 11))
 		same(s.T, "mails", s.mails("INBOX"), []string{`4 \Draft`, `5 \Draft`})
-		if got := s.bytes(swapDelimiters(other.Name, s.latestSession(s.accountID).delimiter), 4); got != odd()[6] {
+		if got := s.bytes(toLocalName(other.Name, s.latestSession(s.accountID).delimiter), 4); got != odd()[6] {
 			s.Error("a message has changed in transfer")
 		}
 		_, err = s.Copy(ctx, inbox.ID, mailbox.ID{9}, uidRange(1, 1))
@@ -381,7 +414,7 @@ func TestMessagesOfServers(t *testing.T) {
 		s.kind(err, mailbox.NonExistent)
 
 		if s.latestSession(s.accountID).qresync {
-			same(s.T, "lacks", s.Traits(s.accountID, nil).Lacks&(mailstore.ModSeqs|mailstore.UIDPlus|mailstore.Moving), mailstore.Ability(0))
+			same(s.T, "lacks", s.traits().Lacks&(mailstore.ModSeqs|mailstore.UIDPlus|mailstore.Moving), mailstore.Ability(0))
 			modseq := s.lookup("INBOX").ModSeq
 			s.flag(inbox.ID, uidRange(4, 4), imap.StoreFlagsAdd, imap.FlagAnswered)
 			s.Store.boxes[inbox.ID][0].Line = 1
@@ -391,7 +424,7 @@ func TestMessagesOfServers(t *testing.T) {
 			same(s.T, "mails", s.mails("INBOX"), []string{`4 \Answered \Draft`, `5 \Draft x`})
 		} else {
 			const has, lacks = mailstore.UIDPlus | mailstore.Moving, mailstore.ModSeqs | mailstore.Binary | mailstore.Sizes
-			same(s.T, "lacks", s.Traits(s.accountID, nil).Lacks&(has|lacks), lacks)
+			same(s.T, "lacks", s.traits().Lacks&(has|lacks), lacks)
 		}
 	})
 }

@@ -36,7 +36,6 @@ type session struct {
 	qresync       bool        // QRESYNC was enabled: the server numbers changes itself
 	namesOnly     bool        // the server has no lasting mailbox IDs: names identify mailboxes
 	unstableUIDs  bool        // see server.hasUnstableUIDs
-	noSizes       bool        // see StoreOptions.SizesOnDemand
 	noCounts      bool        // see StoreOptions.NoWebhooks
 	hasListeners  func() bool // see StoreOptions.HasListeners; may be nil
 	delimiter     string      // one octet, or empty if the server's names have no levels
@@ -69,7 +68,6 @@ func (s *Store) openSession(ctx context.Context, acc *userAccount, cr *connpool.
 		account:  acc,
 		id:       acc.id,
 		server:   acc.server,
-		noSizes:  s.o.SizesOnDemand,
 		noCounts: s.o.NoWebhooks,
 		boxes:    map[string]*box{},
 
@@ -114,9 +112,9 @@ func (s *Store) session(ctx context.Context, account mailbox.AccountID) *session
 	return s.sessionOf(mailbox.CredentialOf(ctx), account)
 }
 
-// sessionOf returns the latest session that a call with this credential may use, or nil.
+// sessionOf returns the session of a credential, or nil.
 func (s *Store) sessionOf(credential mailbox.Credential, account mailbox.AccountID) *session {
-	return s.findSession(account, func(sess *session) bool { return s.mayUse(credential, sess) })
+	return s.findSession(account, func(sess *session) bool { return sess.belongsTo(credential) })
 }
 
 // latestSession is for facts about the server, which are the same in all sessions.
@@ -124,11 +122,8 @@ func (s *Store) latestSession(account mailbox.AccountID) *session {
 	return s.findSession(account, func(*session) bool { return true })
 }
 
-// mayUse reports whether a call with this credential, which may be nil, may use a session.
-func (s *Store) mayUse(credential mailbox.Credential, sess *session) bool {
-	if credential == nil {
-		return !s.o.RequireCredential
-	}
+// belongsTo reports whether the session is that of a credential, which may be nil.
+func (sess *session) belongsTo(credential mailbox.Credential) bool {
 	return credential == mailbox.Credential(sess.Credential)
 }
 
@@ -147,22 +142,11 @@ func (s *Store) findSession(account mailbox.AccountID, matches func(*session) bo
 	return nil
 }
 
-// endSession follows the end of a session's credential, which has told its clients. Callers that watch
-// mailboxes without holding a credential are told by an event.
+// endSession follows the end of a session's credential, which has told its clients.
 func (s *Store) endSession(sess *session) {
-	var events []mailbox.Event
-	refused := sess.account.NeedsLogin()
 	s.mu.Lock()
-	for _, b := range sess.boxes {
-		if refused && s.watches[b.ID] > 0 {
-			events = append(events, b.event(mailbox.EventUIDValidityChanged))
-		}
-	}
+	defer s.mu.Unlock()
 	s.dropSession(sess)
-	s.mu.Unlock()
-	if len(events) > 0 && s.o.Here != nil {
-		s.o.Here(events)
-	}
 }
 
 // dropSession forgets a session and stops its watchers. mu is held.

@@ -283,7 +283,7 @@ func (n *siteNode) start(change func(*upstream.ServerOptions)) {
 	if change != nil {
 		change(&o)
 	}
-	store := upstream.Open(upstream.StoreOptions{Publish: n.publish, Here: n.bus.Receive, Listen: n.listen, Peers: n, NoWebhooks: !n.site.webhooks, SizesOnDemand: true, RequireCredential: true, Log: zerolog.Nop(), Servers: []upstream.ServerOptions{o}})
+	store := upstream.Open(upstream.StoreOptions{Publish: n.publish, Here: n.bus.Deliver, Hints: n.publish, Listen: n.listen, Peers: n, NoWebhooks: !n.site.webhooks, Log: zerolog.Nop(), Servers: []upstream.ServerOptions{o}})
 	n.site.set(func() { n.store = store })
 	verify := func(ctx context.Context, remote netip.Addr, c auth.Credentials) (mailbox.User, error) {
 		l := store.LoginOf(remote, c.User, c.Password)

@@ -28,14 +28,16 @@ type StoreOptions struct {
 	// created, deleted, renamed, subscribed or unsubscribed. If several nodes watch a mailbox, only
 	// one of them publishes its changes.
 	Publish mailstore.Publish
-	// Here receives the events that concern only clients on this node. If it is nil, Publish does.
+	// Here receives the events that concern only clients on this node.
 	Here mailstore.Publish
 	// Hints receives Truncated Changes which only say that a client has changed a mailbox, for Listen
-	// on all nodes. Those of Store.Hint have a made-up account and mailbox. They need not be stored. If
-	// it is nil and there are Peers, Publish gets them.
+	// on all nodes. Those of Store.Hint have a made-up account and mailbox. They need not be stored.
 	Hints mailstore.Publish
 	// Listen calls handle with the events of an account that any node publishes, and lost after some
-	// were missed, until stop is called. It is needed only if there are Peers.
+	// were missed, until stop is called.
+	//
+	// Publish, Here, Hints and Listen are the event bus. "imapd watch" has no clients and no Peers, and
+	// leaves all four nil: events then reach only the sessions of this Store.
 	Listen func(account mailbox.AccountID, handle func([]mailbox.Event), lost func()) (stop func())
 	// LogOut ends the connections of an account's clients on this node with BYE, so that they log in
 	// again. It may be called several times, and must not wait. The clients of package imapserver
@@ -62,23 +64,16 @@ type StoreOptions struct {
 	// HasListeners, if set, reports whether a program listens to the published events, on any node. They
 	// then have a UserName, and even with NoWebhooks all counts and a client's last write. It must not block.
 	HasListeners func() bool
-	// SizesOnDemand leaves Counts.Size and Counts.Deleted 0 in a mailstore.Info, because a server may
-	// have to read all messages for them. Package imapserver asks for the size when a client does.
-	SizesOnDemand bool
-	// RequireCredential makes methods fail if their context names no credential.
-	RequireCredential bool
 
 	Spool SpoolOptions
 	Log   zerolog.Logger
 }
 
 // A Store gives access to mail on other servers. It knows only open accounts: LogIn opens an
-// account, and EndLogin closes it after the last logout. For an account that is not open, methods
-// return an error of kind NonExistent. Any number of goroutines may use a Store.
+// account, and EndLogin closes it after the last logout. Any number of goroutines may use a Store.
 //
 // Methods use the session of the credential that their context names (mailbox.WithCredential), and
-// fail if it has ended. Without a credential they use the session of the latest login, unless
-// StoreOptions.RequireCredential is set.
+// return an error of kind Unavailable if it has ended, or if there is none.
 type Store struct {
 	o       StoreOptions
 	servers atomic.Pointer[[]*server]
@@ -92,7 +87,7 @@ type Store struct {
 	accounts map[mailbox.AccountID]*userAccount
 	boxes    map[mailbox.ID][]*box // of all sessions, by box.ID
 	tracked  map[mailbox.ID]*box   // by box.trackedID
-	watches  map[mailbox.ID]int    // calls of Watch, by either kind of ID
+	watches  map[mailbox.ID]int    // calls of Watch, by box.trackedID
 	scopes   map[trackerScope]int  // the same calls, by the scopes of their IDs
 	closing  bool                  // Close has begun
 	closed   bool
@@ -110,6 +105,9 @@ type Store struct {
 // Open returns a Store. It does not connect yet. The caller must Close it.
 func Open(o StoreOptions) *Store {
 	o.Peers = cmp.Or[election.Peers](o.Peers, alone{})
+	o.Publish = orDiscard(o.Publish)
+	o.Here = orDiscard(o.Here)
+	o.Hints = orDiscard(o.Hints)
 	o.Takeover = cmp.Or(max(o.Takeover, 0), defaults.ProxyTakeover)
 	o.CacheSize = cmp.Or(o.CacheSize, defaults.ProxyCacheSize)
 	s := &Store{
@@ -132,6 +130,13 @@ func Open(o StoreOptions) *Store {
 		Log:      o.Log,
 	})
 	return s
+}
+
+func orDiscard(publish mailstore.Publish) mailstore.Publish {
+	if publish == nil {
+		return func([]mailbox.Event) {}
+	}
+	return publish
 }
 
 // serverList returns the servers.
@@ -197,17 +202,14 @@ func (s *Store) Close() error {
 }
 
 // noUser returns the error for an account that is not open, or for a session that has ended.
-func (s *Store) noUser(ctx context.Context, op string) error {
+func (s *Store) noUser(ctx context.Context) error {
 	if err := s.Ready(ctx); err != nil {
 		return err
 	}
 	if mailbox.CredentialOf(ctx) != nil {
 		return unavailable(errSessionEnded) // after NONEXISTENT, a client might delete its copy
 	}
-	if s.o.RequireCredential {
-		return unavailable(errNoCredential)
-	}
-	return &mailbox.Error{Kind: mailbox.NonExistent, Op: op, Text: "nobody is logged in to this account"}
+	return unavailable(errNoCredential)
 }
 
 // errNoBox returns the error for an unknown mailbox.

@@ -36,7 +36,7 @@ func (sess *session) trackedID(id mailbox.ID) mailbox.ID {
 	return tracked
 }
 
-// scopeOf returns the scope of a box.trackedID. For other IDs, the result belongs to no session.
+// scopeOf returns the scope of a box.trackedID.
 func scopeOf(id mailbox.ID) trackerScope { return trackerScope(id[scopeSize:]) }
 
 // A visitor is the hash of an account, a password and a client's address.

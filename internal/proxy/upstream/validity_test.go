@@ -29,8 +29,8 @@ func TestValidityOfUnusedMailbox(t *testing.T) {
 		}
 		oddServer(t, "UIDPLUS", reply, nil, func(s *testStore, _ *scriptedServer) {
 			s.login()
-			account := s.lookup(mailbox.Inbox).Account
-			opened, err := s.Traits(account, nil).Backend.BeginSelect(writes).Find(s.Context(), mailbox.Inbox)
+			s.lookup(mailbox.Inbox)
+			opened, err := s.traits().Backend.BeginSelect(writes).Find(s.Context(), mailbox.Inbox)
 			s.must(err)
 			if later := s.lookup(mailbox.Inbox); later.ID != opened.ID {
 				s.Errorf("writes %v: UIDVALIDITY %d has become %d", writes, opened.UIDValidity, later.UIDValidity)

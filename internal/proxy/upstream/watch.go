@@ -6,7 +6,7 @@ import (
 	"github.com/starling-mail/starling/mailbox"
 )
 
-// Watch implements mailstore.Watched.
+// Watch implements mailstore.Watched. id is a mailbox's TrackedID.
 func (s *Store) Watch(id mailbox.ID) (stop func()) {
 	s.countWatch(id, 1)
 	return func() { s.countWatch(id, -1) }
@@ -23,14 +23,11 @@ func (s *Store) countWatch(id mailbox.ID, delta int) {
 	if b := s.tracked[id]; b != nil {
 		s.adjustWatcher(b)
 	}
-	for _, b := range s.boxes[id] {
-		s.adjustWatcher(b)
-	}
 }
 
 // adjustWatcher starts or stops the watcher of a mailbox, as far as it is needed. mu is held.
 func (s *Store) adjustWatcher(b *box) {
-	selected := s.watches[b.trackedID]+s.watches[b.ID] > 0
+	selected := s.watches[b.trackedID] > 0
 	needed := s.tracked[b.trackedID] == b && (selected || b.held) && !s.closed
 	w := b.currentWatcher()
 	switch {

@@ -41,7 +41,7 @@ func (s *Store) WatchAccount(
 ) (stop func(), err error) {
 	sess := s.session(ctx, account)
 	if sess == nil {
-		return nil, s.noUser(ctx, "watch mailboxes")
+		return nil, s.noUser(ctx)
 	}
 	s.mu.Lock()
 	a := s.useAccountWatcher(sess)

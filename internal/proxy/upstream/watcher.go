@@ -126,7 +126,7 @@ func newMailboxWatcher(h host, group *accountWatcher, b *box, f syncer) *mailbox
 		host:   h,
 		group:  group,
 		box:    b,
-		name:   swapDelimiters(b.name, b.session.delimiter),
+		name:   toLocalName(b.name, b.session.delimiter),
 		syncer: f,
 		done:   make(chan struct{}),
 		pacer:  pacer{record: b.session.idleRecord(), interval: group.o.Current().PollMin, compared: time.Now()},

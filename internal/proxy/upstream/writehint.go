@@ -23,8 +23,8 @@ func (s *Store) tellOthers(b *box, written imap.UIDSet) {
 	hint := changeform.WriteHint(b.ID, b.Account, rand.Uint64(), bounded(written))
 	b.lastHint.Store(hint)
 	events := []mailbox.Event{mailbox.ChangeEvent(hint)}
-	sent := s.sendHints(events)
-	if !sent || s.o.Listen == nil {
+	s.o.Hints(events)
+	if s.o.Listen == nil {
 		s.tellSessions(events)
 	}
 }
@@ -75,7 +75,7 @@ func (a *accountWatcher) onEvent(b *box, e mailbox.Event) {
 		isHint := IsHint(&e)
 		switch {
 		case w == nil:
-			a.deliver(report{name: swapDelimiters(b.name, b.session.delimiter)})
+			a.deliver(report{name: toLocalName(b.name, b.session.delimiter)})
 		case isHint && c != b.lastHint.Load():
 			a.session.Hint()
 			w.request(resyncRequest{urgency: urgent, written: c.Added, hinted: true})

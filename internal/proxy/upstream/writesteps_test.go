@@ -192,9 +192,12 @@ func TestEndsOfTransfer(t *testing.T) {
 
 		bob, err := s.LogInAs(s.Context(), "bob", "secret")
 		s.must(err)
-		ofBob, err := s.Lookup(s.Context(), bob.Account, "INBOX")
+		ofBob, err := s.Lookup(mailbox.WithCredential(s.Context(), bob.Credential), bob.Account, "INBOX")
 		s.must(err)
 		_, err = s.Copy(s.Context(), ofAda, ofBob.ID, uidRange(1, 1))
+		s.kind(err, mailbox.NonExistent)
+		tracked := s.Traits(bob.Account, bob.Credential).Backend.TrackedID(ofBob.ID)
+		_, err = s.Copy(s.Context(), ofAda, tracked, uidRange(1, 1))
 		s.kind(err, mailbox.Cannot)
 	})
 }
@@ -210,7 +213,7 @@ func TestNamesOfDestinations(t *testing.T) {
 		oddServer(t, "UIDPLUS", reply, nil, func(s *testStore, st *scriptedServer) {
 			s.login()
 			inbox := s.lookup("INBOX").ID
-			client := remote{store: s.Store, id: s.accountID, session: s.latestSession(s.accountID)}
+			client := s.traits().Backend
 			dest, done, err := client.Destination(s.Context(), name)
 			s.must(err)
 			st.came()

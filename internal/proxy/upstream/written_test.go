@@ -53,7 +53,7 @@ func (c *recordingSource) refresh(_ context.Context, _ *imapclient.Conn, _ refre
 func (s *testStore) record(name string) (*recordingSource, mailbox.ID) {
 	s.Helper()
 	id, c := s.lookup(name).ID, &recordingSource{mailbox: name}
-	b, err := s.box(context.Background(), id, "")
+	b, err := s.box(s.Context(), id, "")
 	s.must(err)
 	b.source = c
 	s.Cleanup(s.Watch(id))
