@@ -11,6 +11,12 @@ import (
 	"github.com/starling-mail/starling/mailbox"
 )
 
+// CheckNewName returns the error that a user would get for a new normalised name, if it is a pattern or
+// can be mistaken for another name. user is empty for a new user.
+func (s *Service) CheckNewName(ctx context.Context, user, name string) error {
+	return s.distinct(ctx, user, []string{name})
+}
+
 // distinct checks new names of a user. It returns an error of kind Cannot if a name can be mistaken
 // for the name of another user: because it mixes scripts, or because it looks like an existing name
 // in another script. It also refuses patterns such as sales-*@example.org, which would get no mail.
