@@ -69,6 +69,9 @@ type MailWork struct {
 	Use imap.MailboxAttr `json:"-"`
 	// Gentle makes the work pause in between, so that it runs for at most a tenth of the time.
 	Gentle bool `json:"-"`
+	// SkipDuplicates makes MailRestore skip deleted messages whose EMAILID the destination has without
+	// \Deleted, and restore only the last of several identical ones.
+	SkipDuplicates bool `json:"-"`
 }
 
 // A MailReport is the result for one mailbox, or the progress of the work.
@@ -89,6 +92,10 @@ type MailReport struct {
 	// LeftOut is the number of matching messages that MailRestore has not restored, because they
 	// were withdrawn.
 	LeftOut int `json:"left_out,omitempty"`
+	// Duplicates is the number of messages that were skipped because of MailWork.SkipDuplicates.
+	Duplicates int `json:"-"`
+	// OverQuota says that Error is of this kind.
+	OverQuota bool `json:"-"`
 }
 
 // A MailMessage describes a message that was found. From and Subject come from the sender, and may

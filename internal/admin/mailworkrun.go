@@ -126,7 +126,8 @@ func (r *mailRun) user(ctx context.Context, u mailbox.User) {
 		}
 		err := r.mailbox(ctx, u.Name, box, &to)
 		if err != nil && ctx.Err() == nil && mailbox.KindOf(err) != mailbox.NonExistent { // otherwise the mailbox was deleted meanwhile
-			r.report(MailReport{User: u.Name, Mailbox: box.Name, BoxID: box.ID.String(), Error: err.Error()})
+			overQuota := mailbox.KindOf(err) == mailbox.OverQuota
+			r.report(MailReport{User: u.Name, Mailbox: box.Name, BoxID: box.ID.String(), Error: err.Error(), OverQuota: overQuota})
 		}
 	}
 	if r.ofDeleted() && r.Mailbox != "" && !r.found.Load() { // the mailbox may exist without having deleted messages
@@ -158,6 +159,16 @@ func (r *mailRun) mailbox(ctx context.Context, user string, box mailstore.Info, 
 		if leftOut > 0 {
 			r.report(MailReport{User: user, Mailbox: box.Name, BoxID: box.ID.String(), LeftOut: leftOut})
 		}
+	}
+	if r.Do == MailRestore && r.SkipDuplicates {
+		missing, err := r.store.(keptMail).missingIn(ctx, to, box.ID, uids)
+		if err != nil {
+			return errors.Join(unread, err)
+		}
+		if duplicates := int(uidset.Count(uids) - uidset.Count(missing)); duplicates > 0 {
+			r.report(MailReport{User: user, Mailbox: box.Name, BoxID: box.ID.String(), Duplicates: duplicates})
+		}
+		uids = missing
 	}
 	for chunk := range uidset.Chunks(uids, mailstore.ChunkSize) {
 		x := MailReport{User: user, Mailbox: box.Name, BoxID: box.ID.String(), Count: int(uidset.Count(chunk))}
