@@ -88,7 +88,7 @@ async function comparePages(page) {
   await page.goto('/events');
   await eventually(page, async () => {
     const groups = site.nodes.flatMap((n) => json(n, 'events', 'groups').map((g) => `${g.name} ${n.name} ${g.behind} ${g.dead}`));
-    assert.deepEqual(await cells(page, '#receivers ~ table', 'Node', 'Queued', 'Dead letters'), groups.sort());
+    assert.deepEqual(await cells(page, '#receivers ~ table', 'Node', 'Queued, all kinds', 'Dead letters'), groups.sort());
     const dead = site.nodes.flatMap((n) => json(n, 'events', 'dead', 'list').map((d) => `${d.event.kind} #${d.id} ${n.name} ${d.event.user} INBOX`));
     assert.deepEqual(await cells(page, '#dead ~ table', 'Node', 'User'), dead.sort());
   });
@@ -134,6 +134,8 @@ async function hang(page) {
     await row(page, /n3\s*missing/).waitFor();
     await fits(page, 'missing-node');
     assert.equal(await page.locator('#stale').innerText(), '');
+    await page.goto('/user?name=dan@example.org');
+    await sees(page, /No answer from n3, so this page cannot tell/);
     await page.goto('/events');
     await sees(page, /No answer from n3/);
   } finally {

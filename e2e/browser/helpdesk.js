@@ -99,6 +99,73 @@ async function reloadPassword(page) {
   await imap(node, ann, 'Phone');
 }
 
+// After Back, the browser must not offer to send a form again.
+async function goBack(page) {
+  await page.goto(`/user?name=${ann}`);
+  await page.getByLabel('An alternative name').fill(root);
+  await press(page, 'Add alias');
+  await sees(page, /is taken/);
+  await page.getByLabel('An alternative name').fill('pepe@example,org');
+  await press(page, 'Add alias');
+  const names = await page.locator('main li').allInnerTexts();
+  assert.deepEqual(names.map((name) => name.replace('@localhost', '')), ['pepe@example', 'org']);
+  await press(page, 'Add the alias');
+  for (const step of ['the question', 'the form with the error']) {
+    await page.goBack();
+    await page.reload();
+    assert.equal(await page.locator('h1').innerText(), ann, step);
+    await sees(page, /pepe@example/);
+  }
+}
+
+async function keepTheSearch(page) {
+  addUser('cat@example.org');
+  await imap(node, 'cat@example.org', 'Desktop');
+  const phone = await imap(node, 'cat@example.org', 'Phone');
+  await page.goto('/connections?user=cat');
+  await press(page, /End this connection/);
+  await page.getByRole('link', { name: 'Cancel' }).click();
+  await page.getByText('2 connections').waitFor();
+  await press(page, /End this connection/, page.getByRole('row').filter({ hasText: 'Phone' }));
+  await press(page, 'End the connection');
+  await phone.closed;
+  assert.equal(await page.getByLabel('User, or part of a name').inputValue(), 'cat');
+  await sees(page, /Desktop/);
+}
+
+async function confirmTooLate(page) {
+  const dan = 'dan@example.org';
+  addUser(dan);
+  imapd(node, ['user', 'remove', dan]);
+  const first = JSON.parse(imapd(node, ['user', 'removed', '--json'])).find((user) => user.name === dan);
+  addUser(dan);
+  await page.goto(`/user?name=${dan}`);
+  await press(page, 'Remove');
+  imapd(node, ['user', 'remove', dan]);
+  imapd(node, ['user', 'restore', dan, '--id', first.id]);
+  await press(page, 'Remove the user');
+  await sees(page, /belongs to another account/);
+
+  imapd(node, ['user', 'rename', dan, 'daniel@example.org']);
+  await press(page, 'Remove');
+  await sees(page, /was renamed to daniel@example.org/);
+  await imap(node, 'daniel@example.org', 'Phone');
+}
+
+async function restoreWithoutDuplicates(page) {
+  const eve = 'eve@example.org';
+  addUser(eve);
+  for (const subject of ['one', 'two']) imapd(node, ['deliver', eve], `Subject: ${subject}\n\nText.\n`);
+  const client = await imap(node, eve, 'Phone');
+  for (const command of ['SELECT INBOX', 'COPY 1:2 Trash', 'STORE 1:2 +FLAGS \\Deleted', 'EXPUNGE', 'SELECT Trash', 'COPY 1:2 INBOX']) {
+    await client.ok(command);
+  }
+  await page.goto(`/deleted?name=${eve}`);
+  await press(page, 'Restore all deleted messages of INBOX');
+  await sees(page, /Skipped: 2 duplicates/);
+  assert.match(await client.ask('a STATUS INBOX (MESSAGES)', /STATUS/), /MESSAGES 2/);
+}
+
 async function longNames(page) {
   const name = `${'n'.repeat(64)}@${'d'.repeat(60)}.${'e'.repeat(60)}.example`;
   addUser(name);
@@ -117,5 +184,9 @@ main(async (browser) => {
   restoreByCommand();
   await revokeAppPassword(browser, page);
   await reloadPassword(page);
+  await goBack(page);
+  await keepTheSearch(page);
+  await confirmTooLate(page);
+  await restoreWithoutDuplicates(page);
   await longNames(page);
 });

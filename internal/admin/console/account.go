@@ -86,7 +86,7 @@ func (v *visit) changePassword() error {
 	if p := v.o.Admin.Push; p != nil && len(p.Servers()) > 0 {
 		text += " If you have added phones for notices, add them again."
 	}
-	v.render(v.w, http.StatusOK, "message", view{Title: "Your password was changed", Data: text})
+	v.render(v.w, http.StatusOK, "message", view{Title: "Your password was changed", Return: "/login", Data: text})
 	return nil
 }
 

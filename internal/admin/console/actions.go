@@ -20,6 +20,8 @@ type action struct {
 	subject func(v *visit) (string, error)
 	// details returns sentences that precede the note. It is called only before the confirmation.
 	details func(v *visit) (string, error)
+	// names returns the new names that the question lists. It is called after details.
+	names func(v *visit) []string
 	// run makes the change and describes the result. After an error, the text is not used.
 	run func(v *visit) (string, error)
 	// show makes the change in place of run, and sends a page of its own.
@@ -84,6 +86,7 @@ var actions = map[string]action{
 		button:   "Add the user",
 		subject:  newUserSubject,
 		details:  (*visit).newUserDetails,
+		names:    func(v *visit) []string { return v.namesIn("aliases") },
 		form:     (*visit).users,
 		note:     "The user gets a generated password, which the next page shows.",
 		show:     (*visit).addUser,
@@ -93,7 +96,7 @@ var actions = map[string]action{
 		command:  "user remove",
 		question: "Remove %s with all mail?",
 		button:   "Remove the user",
-		subject:  removalSubject,
+		subject:  (*visit).somebodyElse,
 		details:  (*visit).removalDetails,
 		back:     "/users",
 		note: "All connections end. " +
@@ -112,9 +115,10 @@ var actions = map[string]action{
 	"add alias": {
 		admin:    true,
 		command:  "user aliases",
-		question: "Add the alias %s?",
+		question: "Add %s?",
 		button:   "Add the alias",
-		subject:  aliasSubject,
+		subject:  newAliasSubject,
+		names:    func(v *visit) []string { return v.namesIn("alias") },
 		details:  (*visit).newAliasDetails,
 		form:     (*visit).userOfForm,
 		run:      (*visit).addAlias,
@@ -124,7 +128,7 @@ var actions = map[string]action{
 		command:  "user aliases",
 		question: "Remove the alias %s?",
 		button:   "Remove the alias",
-		subject:  aliasSubject,
+		subject:  func(v *visit) (string, error) { return v.field("alias") + " of " + v.field("user"), nil },
 		details:  (*visit).aliasRemovalDetails,
 		run:      (*visit).removeAlias,
 	},
@@ -282,8 +286,11 @@ var actions = map[string]action{
 		question: "Revoke the app password %s?",
 		button:   "Revoke",
 		note:     "The device that uses it is disconnected and cannot log in any more.",
-		subject:  func(v *visit) (string, error) { return "“" + v.field("name") + "” of " + v.field("user"), nil },
-		run:      func(v *visit) (string, error) { return v.revokeAppPassword(v.field("user")) },
+		subject: func(v *visit) (string, error) {
+			u, err := v.findUser(v.r, v.field("user"))
+			return "“" + v.field("name") + "” of " + u.Name, err
+		},
+		run: func(v *visit) (string, error) { return v.revokeAppPassword(v.field("user")) },
 	},
 	"add device": {
 		command:  "user device add",

@@ -65,7 +65,7 @@ func TestAdministrators(t *testing.T) {
 	s.logs(t, root, "quota set", ada)
 
 	b.press("End").press("End the connection").sees("Ended: 1 connection.")
-	b.press("End all connections").press("End all connections").sees("Ended: 1 connection.", "Nobody is connected.")
+	b.press("End all connections").press("End all connections").sees("Ended: 1 connection.", "Nobody is connected on the nodes that have answered.")
 	s.logs(t, root, "kick", ada)
 
 	b.press("New password").press("Generate a new password").sees("The new password of ada@example.org", "Tell the user this password")
@@ -101,7 +101,7 @@ func TestAddAndRemoveUsers(t *testing.T) {
 	b.press("Add", "user", "bob example", "aliases", "bob", "administrator", "").sees("Users", "Add a user").misses("Add the user")
 	b.press("Add", "administrator", "").sees("Users").find(`value="bob example"`) // the fields stay, to be corrected
 	b.press("Add", "user", " Bob@Example.org", "aliases", "b@example.org, info@example.org", "administrator", "")
-	b.sees("Add the user " + bob + ", also called b@example.org, info@example.org?")
+	b.sees("Add the user " + bob + " with 2 aliases? b@example.org info@example.org")
 	double := *b
 	double.press("Add the user").sees("The new password of " + bob)
 	password := b.press("Add the user").sees("The new password of " + bob).find(`\w{16}</code>`)

@@ -12,6 +12,7 @@ import (
 // confirmPage asks the user to confirm an action.
 type confirmPage struct {
 	Question, Note, Button string
+	Names                  []string
 	Path                   string // receives the fields
 	Fields                 url.Values
 	Back                   string
@@ -39,6 +40,12 @@ func (v *visit) do() error {
 	}
 	if a.admin && !v.admin {
 		return refuse(mailbox.NoPerm, "this is only possible for administrators")
+	}
+	if err := v.checkAccount(v.field("user")); err != nil {
+		if v.field("do") == "remove user" && mailbox.KindOf(err) == mailbox.NonExistent { // as after a second click
+			return v.back(a.back, notice{Text: v.field("user") + " is removed."})
+		}
+		return v.backWithError(v.origin(), v.textOf(err))
 	}
 	err := v.act(a)
 	done, isDone := errors.AsType[doneAlready](err)
@@ -91,10 +98,15 @@ func (v *visit) ask(a action, subject string) (err error) {
 			return err
 		}
 	}
+	var names []string
+	if a.names != nil {
+		names = a.names(v)
+	}
 	question := strings.Replace(a.question, "%s", subject, 1)
 	return v.show("confirm", question, confirmPage{
 		Question: question,
 		Note:     strings.TrimSpace(details + " " + a.note),
+		Names:    names,
 		Button:   a.button,
 		Path:     "/do",
 		Fields:   fieldsToKeep(v.r),
@@ -102,9 +114,9 @@ func (v *visit) ask(a action, subject string) (err error) {
 	})
 }
 
-// origin returns the path of the page that has the form of an action.
+// origin returns the path of the page that has the form.
 func (v *visit) origin() string {
-	switch from := v.field("from"); from {
+	switch v.field("from") {
 	case "user":
 		return userPath(v.field("user"))
 	case "users":
@@ -114,8 +126,13 @@ func (v *visit) origin() string {
 		return "/users"
 	case "servers":
 		return v.pathWith("/servers", "user")
-	case "connections", "events":
-		return "/" + from
+	case "connections":
+		return connectionsPath(v.field("search"), v.field("address"))
+	case "events":
+		return "/events"
+	}
+	if v.r.URL.Path == "/restore" {
+		return deletedPath(v.owner())
 	}
 	return "/account"
 }

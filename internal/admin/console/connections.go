@@ -2,6 +2,7 @@ package console
 
 import (
 	"cmp"
+	"net/url"
 	"slices"
 	"strings"
 	"time"
@@ -16,6 +17,14 @@ type connectionsPage struct {
 	User, Address string // the search
 	Exact         string // the name of a connected user whom the search names in full
 	Connections   connectionList
+}
+
+// connectionsPath returns the path of the page with the result of a search.
+func connectionsPath(user, address string) string {
+	if user == "" && address == "" {
+		return "/connections"
+	}
+	return "/connections?" + url.Values{"user": {user}, "address": {address}}.Encode()
 }
 
 // A connectionList has the latest connections.
@@ -38,8 +47,9 @@ func (v *visit) connectionsOf(which admin.Selection, wanted func(*admin.Connecti
 		})
 		list.Latest = list.Latest[:min(len(list.Latest), maxRows)]
 	}
+	var unanswered []string
 	err := admin.Each(v.r.Context(), v.o.Admin, admin.ListConnections{Selection: which}, func(i admin.ConnectionItem) {
-		list.Unanswered = strings.Join(i.Unanswered, ", ") // only in the last item
+		unanswered = i.Unanswered // only in the last item
 		if i.Connection == nil || wanted != nil && !wanted(i.Connection) {
 			return
 		}
@@ -50,6 +60,7 @@ func (v *visit) connectionsOf(which admin.Selection, wanted func(*admin.Connecti
 		}
 	})
 	cut()
+	list.Unanswered = strings.Join(v.withMissing(unanswered), ", ")
 	return list, err
 }
 

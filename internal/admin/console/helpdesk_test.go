@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"net/http"
 	"net/url"
+	"regexp"
 	"strings"
 	"sync"
 	"testing"
@@ -164,7 +165,7 @@ func TestSearchesTakeAnyInput(t *testing.T) {
 		"user=lovelace@example.org": "More about " + ada,
 		"address=+192.0.2.0/24+":    "3 connections",
 		"address=192.0.2":           "neither an IP address",
-		"user=zzz":                  "No connection matches.",
+		"user=zzz":                  "No connection matches",
 	} {
 		b.get("/connections?" + search).sees(want)
 	}
@@ -188,7 +189,12 @@ func TestErrorsAreAtTheirFields(t *testing.T) {
 		{"/users", "Add", []string{"user", ada, "aliases", "b@example.org"}, "user"},
 		{"/users", "Add", []string{"user", "bob@example.org", "aliases", "b@example.org, " + ada}, "aliases"},
 		{"/users", "Add", []string{"user", "bob@example.org", "aliases", "a@b@c"}, "aliases"},
+		{"/users", "Add", []string{"user", "sales-*@example.org"}, "user"},
+		{"/users", "Add", []string{"user", "bob@example.org", "aliases", "b*@example.org"}, "aliases"},
 		{userPath(ada), "Add alias", []string{"alias", root}, "alias"},
+		{userPath(ada), "Add alias", []string{"alias", "a*@example.org"}, "alias"},
+		{userPath(ada), "Add alias", []string{"alias", "Lovelace@example.org"}, "alias"},
+		{userPath(ada), "Add alias", []string{"alias", ada}, "alias"},
 		{userPath(ada), "Set", []string{"storage", "much", "messages", "7"}, "storage"},
 		{userPath(ada), "Set", []string{"storage", "2 GiB", "messages", "many"}, "messages"},
 		{"/account", "Create a password", []string{"name", strings.Repeat("ü", 101)}, "name"},
@@ -196,7 +202,7 @@ func TestErrorsAreAtTheirFields(t *testing.T) {
 		b.get(c.path).press(c.button, c.fields...).has(http.StatusOK).checkForms()
 		b.find(`id="error"[^<]+</p><input id="` + c.wrong + `"[^>]*aria-invalid`)
 		for i := 0; i < len(c.fields); i += 2 {
-			b.find(fmt.Sprintf(`name="%s"[^>]*value="%s"`, c.fields[i], c.fields[i+1]))
+			b.find(fmt.Sprintf(`name="%s"[^>]*value="%s"`, c.fields[i], regexp.QuoteMeta(c.fields[i+1])))
 		}
 	}
 	b.get("/account").press("Change the password", "current", rootPassword, "new", "0123456789", "again", "x").find(`<input id="again"[^>]*aria-invalid`)
@@ -223,7 +229,7 @@ func TestAppPasswordsOfAUser(t *testing.T) {
 func TestRestoreAll(t *testing.T) {
 	s, _ := newKeepingSite(t)
 	for i := range 450 {
-		s.deliver(t, ada, fmt.Sprintf("Subject: %s\n\nText.\n", []string{"invoice", "letter"}[i%2]))
+		s.deliver(t, ada, fmt.Sprintf("Subject: %s\n\nText %d.\n", []string{"invoice", "letter"}[i%2], i))
 	}
 	if err := s.o.Mail.WorkOnMail(t.Context(), admin.MailWork{Do: admin.MailExpunge, User: ada, Keys: "ALL"}, func(admin.MailReport) {}); err != nil {
 		t.Fatal(err)
@@ -242,6 +248,9 @@ func TestMissingNodes(t *testing.T) {
 		b.get(path).sees("No answer from n3, n4, so this page lacks")
 	}
 	b.get("/events").sees("No answer from n4")
+	for _, path := range []string{"/connections", userPath(ada)} {
+		b.get(path).sees("No answer from n3, n4, so their connections")
+	}
 }
 
 // proxies have a paused webhook with a dead letter each, with the same number.
@@ -270,10 +279,39 @@ func TestWebhooksOfProxies(t *testing.T) {
 	cluster := &proxies{clients: new(clients)}
 	b := newBrowser(t, newSite(t, func(o *Options) { o.Admin.Clients = cluster })).logIn(root, rootPassword).get("/events")
 	b.sees("No answer from n3", "webhook:crm n1 paused 4 2 minutes 8 1", "webhook:crm n2 paused", "#upstream:1 n1", "#upstream:1 n2").checkForms()
+	b.sees("Queued, all kinds", "longer than the number of waiting deliveries")
 	b.press("Resume").sees("Resume webhook:crm on node n1?").press("Resume").sees("Resumed")
 	b.press("Delete").sees("Delete dead letter upstream:1 of webhook:crm on node n1?").press("Delete")
 	const want = "[{resume n1 upstream { webhook:crm}} {delete n1 upstream {upstream:1 webhook:crm}}]"
 	if got := fmt.Sprint(cluster.changes); got != want {
 		t.Errorf("got %s, want %s", got, want)
 	}
+}
+
+func TestRestoredUserIsStillDisabled(t *testing.T) {
+	s, b := newKeepingSite(t)
+	for _, disabled := range []bool{false, true} {
+		carryOut(t, s, admin.SetDisabled{User: ada, Disabled: disabled})
+		carryOut(t, s, admin.RemoveUser{User: ada})
+		b.get("/users").press("Restore").press("Restore the user").sees("is restored.")
+		if got := strings.Contains(b.text, "is still disabled"); got != disabled {
+			t.Errorf("disabled = %v:\n%s", disabled, b.text)
+		}
+	}
+}
+
+func TestMarkOfSelfServicePasswords(t *testing.T) {
+	const mark = "ends with the user's password"
+	s, b := newKeepingSite(t)
+	carryOut(t, s, admin.AddAppPassword{User: ada, AppPassword: mailbox.AppPassword{Name: "Scanner"}})
+	b.get(userPath(ada)).sees("Scanner").misses(mark)
+	newBrowser(t, s).logIn(ada, adaPassword).press("Create a password", "name", "Phone")
+	b.get(userPath(ada)).sees("Phone " + mark)
+}
+
+func TestSearchOutlastsEnd(t *testing.T) {
+	b := newBrowser(t, newSite(t, nil)).logIn(root, rootPassword)
+	b.get("/connections?user=ad&address=192.0.2.0/24").press("End")
+	b.find(`href="/connections\?address=192.0.2.0%2F24&amp;user=ad">Cancel`)
+	b.press("End the connection").sees("Ended: 1 connection.", "192.0.2.7").misses("192.0.2.8", "192.0.2.9")
 }

@@ -94,5 +94,12 @@ func (v *visit) restoreUser() (string, error) {
 	}
 	note, err := v.restoreScripts(sievescripts.Restored{Former: u.Name, Removed: removed.Removed, Name: u.Name, Aliases: u.Aliases})
 	taken := slices.DeleteFunc(removed.Aliases, func(alias string) bool { return slices.Contains(u.Aliases, alias) })
-	return u.Name + " is restored." + v.takenAliases(taken) + note, err
+	text := u.Name + " is restored."
+	switch {
+	case u.Disabled:
+		text += " The user is still disabled: nobody can log in, and new mail waits."
+	case u.Locked:
+		text += " The user is still locked: mail arrives, but nobody can log in."
+	}
+	return text + v.takenAliases(taken) + note, err
 }

@@ -7,6 +7,7 @@ import (
 	"io/fs"
 	"net/http"
 	"path"
+	"slices"
 	"strconv"
 	"strings"
 	"time"
@@ -31,9 +32,12 @@ type view struct {
 	// Servers says that there are servers behind the nodes.
 	Servers bool
 	// Local says that there are users with mail in a store.
-	Local  bool
-	Token  string // for forms
-	Form   string // identifies the forms of this page, see Server.once
+	Local bool
+	Token string // for forms
+	Form  string // identifies the forms of this page, see Server.once
+	// Return is set in the response to a form. It is the path of the page that takes the place of this
+	// one in the browser's history, so that Back does not offer to send the form again.
+	Return string
 	Notice notice
 	Data   any
 	Now    time.Time
@@ -187,10 +191,15 @@ func limitTexts(l mailbox.QuotaLimits) [2]string {
 	return [2]string{strings.TrimPrefix(storage, "none"), strings.TrimPrefix(messages, "none")}
 }
 
-// sentence begins a text with a capital and ends it with a full stop.
-func sentence(text string) string {
-	first, n := utf8.DecodeRuneInString(text)
-	text = string(unicode.ToUpper(first)) + text[n:]
+// sentence ends a text with a full stop. It begins it with a capital, unless the first word is one of
+// names, or looks like an address, a host or a setting.
+func sentence(text string, names ...string) string {
+	word, _, _ := strings.Cut(text, " ")
+	word = strings.TrimRight(word, ",.:")
+	if !strings.ContainsAny(word, "@./:_0123456789") && !slices.Contains(names, word) {
+		first, n := utf8.DecodeRuneInString(text)
+		text = string(unicode.ToUpper(first)) + text[n:]
+	}
 	if !strings.HasSuffix(text, ".") {
 		text += "."
 	}

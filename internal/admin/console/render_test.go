@@ -24,6 +24,10 @@ func TestTexts(t *testing.T) {
 		{ago(49 * time.Hour), "2 days"},
 		{string(moment(time.Time{})), "never"},
 		{sentence("größe ist falsch"), "Größe ist falsch."},
+		{sentence("ada@example.org is an alias"), "ada@example.org is an alias."},
+		{sentence("pool/imap1:143 is the last"), "pool/imap1:143 is the last."},
+		{sentence("ada is an alias", "ada"), "ada is an alias."},
+		{sentence("restore: not possible"), "Restore: not possible."},
 	} {
 		if c.got != c.want {
 			t.Errorf("%q, want %q", c.got, c.want)

@@ -32,8 +32,9 @@ func (v *visit) findUpstreamUsers(search string, has func(name string) bool, loc
 	}
 	var found upstreamUsers
 	byName := make(map[string]connectedUser)
+	var unanswered []string
 	err := admin.Each(v.r.Context(), v.o.Admin, admin.ListConnections{}, func(i admin.ConnectionItem) {
-		found.Unanswered = strings.Join(i.Unanswered, ", ") // only in the last item
+		unanswered = i.Unanswered // only in the last item
 		c := i.Connection
 		if c == nil || !has(c.User) {
 			return
@@ -49,6 +50,7 @@ func (v *visit) findUpstreamUsers(search string, has func(name string) bool, loc
 	if err != nil {
 		return nil, err
 	}
+	found.Unanswered = strings.Join(v.withMissing(unanswered), ", ")
 	for _, u := range local {
 		delete(byName, u.Name)
 	}

@@ -79,6 +79,7 @@ func (v *visit) showUser(name string) error {
 	if err := asks.Wait(); err != nil {
 		return err
 	}
+	page.Report.Unanswered = v.withMissing(page.Report.Unanswered) // a node that hangs soon is no member
 	report := page.Report
 	if !page.Local && report.Backend.Upstream == "" && len(report.Refusals) == 0 {
 		return v.searchUsers(name)

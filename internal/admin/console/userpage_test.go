@@ -102,3 +102,14 @@ func TestPageOfMadeUpUser(t *testing.T) {
 	s := newSite(t, func(o *Options) { o.Admin.Clients = anyName{new(clients)} })
 	newBrowser(t, s).logIn(root, rootPassword).get(userPath("ev@upstream.example")).sees("This account may not exist.")
 }
+
+// TestPageOfUserOnMissingNode: the user's clients may be on a node that hangs.
+func TestPageOfUserOnMissingNode(t *testing.T) {
+	s := newSite(t, func(o *Options) {
+		o.Admin.Clients = anyName{new(clients)}
+		o.Missing = func() []string { return []string{"n2"} }
+	})
+	b := newBrowser(t, s).logIn(root, rootPassword).get(userPath(eve))
+	b.sees("No answer from n2, so this page cannot tell", "No node that has answered has", "refused recently on the nodes that have answered.")
+	b.misses("may not exist", "Nobody is logged in", "Nobody is connected.", "selected a mailbox.")
+}

@@ -6,7 +6,6 @@ import (
 	"net/url"
 	"slices"
 	"strconv"
-	"strings"
 	"sync"
 
 	"golang.org/x/sync/errgroup"
@@ -104,12 +103,6 @@ func (v *visit) users() error {
 		return err
 	}
 	return v.show("users", "Users", page)
-}
-
-// nameSearch returns a function that reports whether a name contains a text, in any case.
-func nameSearch(text string) func(name string) bool {
-	text = strings.ToLower(text)
-	return func(name string) bool { return strings.Contains(strings.ToLower(name), text) }
 }
 
 // sortByStorage sorts users by the size of their mail, the largest first.

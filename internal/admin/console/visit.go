@@ -181,6 +181,9 @@ func (v *visit) send(status int, page, title string, data any) error {
 		Now:     time.Now(),
 		refused: v.refused,
 	}
+	if v.r.Method == http.MethodPost && page != "secret" { // only the same form can show that again
+		out.Return = v.origin()
+	}
 	if stored := cookieOf(v.r, v.client, noticeCookie); stored != "" && !v.live && v.notice.Text == "" {
 		setCookie(v.w, v.client, noticeCookie, "")
 		out.Notice = parseNotice(stored)
@@ -223,7 +226,7 @@ func (v *visit) textOf(err error) string {
 	e, ok := errors.AsType[*mailbox.Error](err)
 	switch {
 	case ok && e.Text != "":
-		return sentence(e.Text)
+		return sentence(e.Text, v.namesInForm()...)
 	case ok && e.Kind != mailbox.Other && e.Kind != mailbox.Corrupt && e.Kind != mailbox.Unavailable && e.Kind != mailbox.Unknown:
 		return sentence(e.Op + ": " + e.Kind.String())
 	}

@@ -108,6 +108,9 @@ addEventListener('submit', (event) => { // a double click sends a form only once
   else sent = event.timeStamp;
 });
 
+// Back and Reload would offer to send a form again. The new entry in the history is loaded by GET.
+if (document.body.dataset.return) history.replaceState(null, '', document.body.dataset.return);
+
 showLocalTimes(document);
 if (document.getElementById('live')) {
   setTimeout(keepUpdating, minPause);

@@ -1,0 +1,92 @@
+package console
+
+import (
+	"fmt"
+	"slices"
+	"strings"
+	"unicode"
+
+	"golang.org/x/text/unicode/norm"
+
+	"github.com/starling-mail/starling/internal/admin/addresslist"
+)
+
+// namesIn returns the different names in a field, as the store would have them. Invalid ones stay as they
+// were typed.
+func (v *visit) namesIn(field string) (names []string) {
+	for _, name := range addresslist.Split(v.field(field)) {
+		if normal, err := v.o.Admin.Names.Normalize(name); err == nil {
+			name = normal
+		}
+		if !slices.Contains(names, name) {
+			names = append(names, name)
+		}
+	}
+	return names
+}
+
+// namesInForm returns the names of users and servers that the request has. An error may begin with one.
+func (v *visit) namesInForm() []string {
+	var names []string
+	for _, field := range []string{"user", "alias", "aliases", "owner", "server", "node", "group"} {
+		names = append(names, v.field(field))
+		names = append(names, v.namesIn(field)...)
+	}
+	return names
+}
+
+// checkNames returns the normalised forms of new names for owner, which is empty for a new user. It
+// returns an error in the field if a name is invalid or exists.
+func (v *visit) checkNames(field string, typed []string, owner string) (names []string, err error) {
+	for _, text := range typed {
+		name, err := v.o.Admin.Names.Normalize(text)
+		if err != nil {
+			return nil, v.invalidName(field, text, err)
+		}
+		if err := addresslist.Check(name); err != nil {
+			return nil, invalid(field, err.Error())
+		}
+		u, err := v.findUser(v.r, name)
+		if err == nil && u.Name == owner {
+			return nil, invalid(field, "the user already has the name "+name)
+		}
+		if err == nil {
+			return nil, invalid(field, "the name "+name+" is taken")
+		}
+		if err := v.o.Admin.Accounts.CheckNewName(v.r.Context(), owner, name); err != nil {
+			return nil, inField(field, err)
+		}
+		names = append(names, name)
+	}
+	return names, nil
+}
+
+// invalidName turns an error of Normalize into an error in a field. It names the character that
+// causes the error, if there is one.
+func (v *visit) invalidName(field, typed string, err error) error {
+	reason := v.textOf(err)
+	i := slices.IndexFunc([]rune(typed), func(r rune) bool { return unicode.IsSpace(r) || unicode.In(r, unicode.C) })
+	if i >= 0 {
+		r := []rune(typed)[i]
+		reason = fmt.Sprintf("A name cannot contain the invisible character %U.", r)
+		if r == ' ' {
+			reason = "A name cannot contain a space."
+		}
+	}
+	return invalid(field, "“"+typed+"”: "+reason)
+}
+
+// nameSearch returns a function that reports whether a name contains a text. It ignores case and accents.
+func nameSearch(text string) func(name string) bool {
+	text = searchForm(text)
+	return func(name string) bool { return strings.Contains(searchForm(name), text) }
+}
+
+func searchForm(text string) string {
+	return strings.Map(func(r rune) rune {
+		if unicode.Is(unicode.Mn, r) {
+			return -1
+		}
+		return unicode.ToLower(r)
+	}, norm.NFD.String(text))
+}

@@ -1,0 +1,113 @@
+package console
+
+import (
+	"fmt"
+	"slices"
+	"testing"
+	"time"
+
+	"github.com/starling-mail/starling/internal/admin"
+	"github.com/starling-mail/starling/internal/mailstore"
+	"github.com/starling-mail/starling/mailbox"
+)
+
+// work works on the mail of ada.
+func (s *site) work(t *testing.T, w admin.MailWork) {
+	t.Helper()
+	w.User = ada
+	err := s.o.Mail.WorkOnMail(t.Context(), w, func(r admin.MailReport) {
+		if r.Error != "" {
+			t.Error(r.Error)
+		}
+	})
+	if err != nil {
+		t.Fatal(err)
+	}
+}
+
+// deleteMail delivers messages with these subjects to ada, and empties her INBOX.
+func (s *site) deleteMail(t *testing.T, subjects ...string) {
+	t.Helper()
+	for _, subject := range subjects {
+		s.deliver(t, ada, "Subject: "+subject+"\n\nText.\n")
+	}
+	s.work(t, admin.MailWork{Do: admin.MailExpunge, Mailbox: "INBOX", Keys: "ALL"})
+}
+
+func TestRestoreAllSkipsDuplicates(t *testing.T) {
+	s, b := newKeepingSite(t)
+	for _, subject := range []string{"back", "marked", "trashed"} {
+		s.deliver(t, ada, "Subject: "+subject+"\n\nText.\n")
+	}
+	s.work(t, admin.MailWork{Do: admin.MailCopy, Mailbox: "INBOX", Keys: "ALL", To: "Trash", Create: true})
+	s.deleteMail(t, "twice", "twice")
+	s.work(t, admin.MailWork{Do: admin.MailCopy, Mailbox: "Trash", Keys: "NOT SUBJECT trashed", To: "INBOX"})
+	s.work(t, admin.MailWork{Do: admin.MailFlag, Mailbox: "INBOX", Keys: "SUBJECT marked", Add: []string{"Deleted"}})
+
+	b.get(deletedPath(ada)).press("Restore all").sees("Restored: 3 messages, to INBOX. Skipped: 2 duplicates.", "INBOX 2")
+	b.misses("marked", "trashed", "sharing")
+	b.get(deletedPath(ada) + "&search=twice").press("Restore all 1 found").sees("Restored: 0 messages. Skipped: 1 duplicate.")
+	b.get(deletedPath(ada) + "&search=twice").press("Restore the chosen messages").sees("Restored: 1 message, to INBOX.").misses("Skipped")
+
+	s.work(t, admin.MailWork{Do: admin.MailRestore, Keys: "ALL"}) // the command restores duplicates
+	b.get(deletedPath(ada)).sees("There is no deleted mail")
+}
+
+func TestRestoreNamesTheQuota(t *testing.T) {
+	s, b := newKeepingSite(t)
+	s.deleteMail(t, "a", "b", "c", "c")
+	s.deliver(t, ada, "Subject: d\n\nText.\n")
+	limits := &mailbox.QuotaLimits{Storage: -1, Messages: 3}
+	const need = "The others could not be restored. They need room for 63 B and 3 messages."
+	const room = " is any size and 3 messages, with 21 B and 1 message in use."
+
+	carryOut(t, s, admin.SetQuota{User: ada, Limits: limits})
+	b.get(deletedPath(ada)).press("Restore all").sees(need, "The quota"+room)
+
+	carryOut(t, s, admin.SetQuota{User: ada})
+	if err := s.store.SetSharedQuota(t.Context(), "@example.org", mailbox.SharedQuotaChange{Limits: limits}); err != nil {
+		t.Fatal(err)
+	}
+	b.press("Restore all").sees(need, "The shared quota @example.org"+room).misses("The quota is")
+}
+
+func TestRestoredFolderIsNotShared(t *testing.T) {
+	s, b := newKeepingSite(t)
+	s.deliver(t, ada, "Subject: a\n\nText.\n")
+	s.work(t, admin.MailWork{Do: admin.MailCopy, Mailbox: "INBOX", Keys: "ALL", To: "Team", Create: true})
+	u, err := s.store.User(t.Context(), ada)
+	if err != nil {
+		t.Fatal(err)
+	}
+	if err := s.store.Delete(t.Context(), u.Account, "Team"); err != nil {
+		t.Fatal(err)
+	}
+	b.get(deletedPath(ada)).press("Restore the folder").sees("Restored: 1 message, to Team.", "share it again")
+}
+
+// TestFolderDeletedTwice: each deletion keeps its own subfolders, whichever the client has deleted first.
+func TestFolderDeletedTwice(t *testing.T) {
+	for _, offset := range []int64{-1, 0, 1} {
+		deleted := func(id byte, name string, second int64) mailstore.Info {
+			return mailstore.Info{ID: mailbox.ID{id}, Name: name, Deleted: time.Unix(second, 0)}
+		}
+		var got []string
+		for _, row := range foldersOf([]mailstore.Info{
+			deleted(1, "Tax", 100),
+			deleted(2, "Tax", 110),
+			deleted(3, "Tax/2025", 100+offset),
+			deleted(4, "Tax/2026", 110+offset),
+			deleted(5, "Tax/2026/May", 110+offset),
+			deleted(6, "Taxi", 110),
+		}) {
+			text := row.Name
+			for _, id := range row.IDs {
+				text += fmt.Sprint(" ", id[0])
+			}
+			got = append(got, text)
+		}
+		if want := []string{"Tax 1 3", "Tax 2 4 5", "Taxi 6"}; !slices.Equal(got, want) {
+			t.Errorf("with subfolders %d s later: got %q, want %q", offset, got, want)
+		}
+	}
+}

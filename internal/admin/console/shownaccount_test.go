@@ -1,0 +1,86 @@
+package console
+
+import (
+	"reflect"
+	"strings"
+	"testing"
+
+	"github.com/starling-mail/starling/internal/admin"
+	"github.com/starling-mail/starling/mailbox"
+)
+
+// TestFormsActOnShownAccount: between the page and the change, the name leaves the account.
+func TestFormsActOnShownAccount(t *testing.T) {
+	const newName = "countess@example.org"
+	forms := []struct {
+		button, confirm string
+		fields          []string
+	}{
+		{"Remove", "Remove the user", nil},
+		{"Disable", "Disable the user", nil},
+		{"New password", "Generate a new password", nil},
+		{"End all connections", "End all connections", nil},
+		{"Remove alias", "Remove the alias", nil},
+		{"Add alias", "Add the alias", []string{"alias", "a@example.org"}},
+		{"Set", "Set the quota", []string{"storage", "1 GiB"}},
+		{"Revoke", "Revoke", nil},
+	}
+	rename := func(s *site) { carryOut(t, s, admin.RenameUser{User: ada, Renaming: admin.Renaming{To: newName}}) }
+	for name, c := range map[string]struct {
+		change func(*site)
+		want   string
+	}{
+		"replaced": {func(s *site) {
+			carryOut(t, s, admin.RemoveUser{User: ada})
+			carryOut(t, s, admin.NewUser{Name: ada, Aliases: []string{"lovelace@example.org"}})
+			carryOut(t, s, admin.AddAppPassword{User: ada, AppPassword: mailbox.AppPassword{Name: "Phone"}})
+		}, "belongs to another account"},
+		"renamed": {rename, "was renamed to " + newName},
+		"renamed, with the old name as an alias": {func(s *site) {
+			rename(s)
+			carryOut(t, s, admin.SetAliases{User: newName, Aliases: []string{ada}})
+		}, "was renamed to " + newName},
+	} {
+		s, b := newKeepingSite(t)
+		carryOut(t, s, admin.AddAppPassword{User: ada, AppPassword: mailbox.AppPassword{Name: "Phone"}})
+		page := *b.get(userPath(ada))
+		if all, bound := strings.Count(page.raw, `action="/do"`), strings.Count(page.raw, `name="account"`); all != bound+2 {
+			t.Errorf("%d of %d forms name the account, want all but those of the two connections", bound, all)
+		}
+		var questions []browser
+		for _, form := range forms {
+			tab := page
+			questions = append(questions, *tab.press(form.button, form.fields...))
+		}
+
+		c.change(s)
+		before := carryOut(t, s, admin.ListUsers{})
+		for i, form := range forms {
+			questions[i].press(form.confirm).sees(c.want, "nothing was changed").find(`class="notice wrong" role="alert"`)
+			tab := page
+			tab.press(form.button, form.fields...).sees(c.want)
+		}
+		if after := carryOut(t, s, admin.ListUsers{}); !reflect.DeepEqual(before, after) || strings.Contains(s.log.String(), `"administration"`) {
+			t.Errorf("%s: got the users %+v, want %+v; log:\n%s", name, after, before, s.log)
+		}
+	}
+}
+
+func TestFormsOfRemovedUser(t *testing.T) {
+	s, b := newKeepingSite(t)
+	carryOut(t, s, admin.AddAppPassword{User: ada, AppPassword: mailbox.AppPassword{Name: "Phone"}})
+	b.get(userPath(ada)).press("Revoke")
+	carryOut(t, s, admin.RemoveUser{User: ada})
+	b.press("Revoke").sees("no longer exists").misses("is revoked")
+}
+
+func TestRestoreActsOnShownAccount(t *testing.T) {
+	s, b := newKeepingSite(t)
+	s.deleteMail(t, "invoice")
+	b.get(deletedPath(ada) + "&search=invoice")
+	carryOut(t, s, admin.RemoveUser{User: ada})
+	carryOut(t, s, admin.NewUser{Name: ada})
+	s.deleteMail(t, "invoice")
+	b.press("Restore all 1 found").sees("belongs to another account")
+	b.get(deletedPath(ada)).sees("INBOX 1")
+}
