@@ -1,5 +1,5 @@
 'use strict';
-// The parts that helpdesk.js and cluster.js share. Both get the site as JSON in their argument.
+// The parts that several scripts share. They get the site as JSON in their argument.
 // STARLING_CONSOLE_SCREENSHOTS may name a directory for pictures of the pages.
 
 const assert = require('node:assert/strict');
