@@ -20,7 +20,7 @@ var changeNames = map[string]string{
 func changeName(c status.Change) string { return cmp.Or(changeNames[c.Cause], "Other change") }
 
 // activity asks the nodes for their latest changes. Each request makes them record changes for a while.
-func (v *visit) activity(nodes []Node) *status.Activity {
+func (v *request) activity(nodes []Node) *status.Activity {
 	if v.o.Activity == nil {
 		return nil
 	}

@@ -40,7 +40,7 @@ func certificatesOf(nodes []Node, warning time.Duration) (rows []certificateRow)
 	return rows
 }
 
-func (v *visit) certificates() error {
+func (v *request) certificates() error {
 	nodes, lacking, err := v.askNodes()
 	if err != nil {
 		return err

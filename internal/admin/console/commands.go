@@ -14,7 +14,7 @@ type commandsPage struct {
 	Lacking  []string // nodes
 }
 
-func (v *visit) commands() error {
+func (v *request) commands() error {
 	nodes, lacking, err := v.askNodes()
 	if err != nil {
 		return err

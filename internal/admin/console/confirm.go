@@ -33,7 +33,7 @@ func doneIfGone(err error, text string) error {
 }
 
 // do asks for the confirmation of an action. After the confirmation it makes the change.
-func (v *visit) do() error {
+func (v *request) do() error {
 	a, known := actions[v.field("do")]
 	if !known {
 		return refuse(mailbox.Cannot, "there is no such action")
@@ -62,7 +62,7 @@ func (v *visit) do() error {
 }
 
 // act sends the question or the result of an action, unless it returns an error.
-func (v *visit) act(a action) (err error) {
+func (v *request) act(a action) (err error) {
 	user := v.user.Name
 	if a.admin {
 		user = v.field("user")
@@ -90,7 +90,7 @@ func (v *visit) act(a action) (err error) {
 	return v.back(cmp.Or(a.back, v.origin()), notice{Text: done})
 }
 
-func (v *visit) ask(a action, subject string) (err error) {
+func (v *request) ask(a action, subject string) (err error) {
 	details := ""
 	if a.details != nil {
 		details, err = a.details(v)
@@ -115,7 +115,7 @@ func (v *visit) ask(a action, subject string) (err error) {
 }
 
 // origin returns the path of the page that has the form.
-func (v *visit) origin() string {
+func (v *request) origin() string {
 	switch v.field("from") {
 	case "user":
 		return userPath(v.field("user"))
@@ -138,7 +138,7 @@ func (v *visit) origin() string {
 }
 
 // pathWith returns a path with those of these fields that are not empty.
-func (v *visit) pathWith(path string, fields ...string) string {
+func (v *request) pathWith(path string, fields ...string) string {
 	query := url.Values{}
 	for _, name := range fields {
 		if v.field(name) != "" {

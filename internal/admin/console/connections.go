@@ -39,7 +39,7 @@ type connectionList struct {
 func (l connectionList) Idle(c admin.Connection) time.Duration { return l.Now.Sub(c.Active) }
 
 // connectionsOf returns the selected connections that wanted accepts. wanted may be nil.
-func (v *visit) connectionsOf(which admin.Selection, wanted func(*admin.Connection) bool) (connectionList, error) {
+func (v *request) connectionsOf(which admin.Selection, wanted func(*admin.Connection) bool) (connectionList, error) {
 	list := connectionList{Now: time.Now()}
 	cut := func() {
 		slices.SortFunc(list.Latest, func(a, b admin.Connection) int {
@@ -64,7 +64,7 @@ func (v *visit) connectionsOf(which admin.Selection, wanted func(*admin.Connecti
 	return list, err
 }
 
-func (v *visit) connections() (err error) {
+func (v *request) connections() (err error) {
 	page := connectionsPage{User: v.query("user"), Address: v.query("address")}
 	which := admin.Selection{Address: page.Address}
 	if _, err := which.Network(); err != nil {
@@ -90,7 +90,7 @@ func (v *visit) connections() (err error) {
 }
 
 // connectionSubject describes the connection in the form, which must belong to this user.
-func (v *visit) connectionSubject(user string) (string, error) {
+func (v *request) connectionSubject(user string) (string, error) {
 	id := v.field("id")
 	if user == "" || id == "" {
 		return "", refuse(mailbox.Cannot, "the form names no connection")
@@ -111,12 +111,12 @@ func (v *visit) connectionSubject(user string) (string, error) {
 
 // endConnection ends the connection that connectionSubject has checked. It leaves out the user, because
 // nodes of 0.15.0 would then disconnect all clients of a pool's user.
-func (v *visit) endConnection() (string, error) {
+func (v *request) endConnection() (string, error) {
 	ended, err := do(v, admin.Disconnect{Selection: admin.Selection{LoginID: v.field("id")}})
 	return endedText(ended), err
 }
 
-func (v *visit) endAllConnections() (string, error) {
+func (v *request) endAllConnections() (string, error) {
 	if v.field("user") == "" {
 		return "", refuse(mailbox.Cannot, "the form has no user")
 	}

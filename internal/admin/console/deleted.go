@@ -61,7 +61,7 @@ func parentRow(list []deletedFolder, box mailstore.Info) int {
 
 // owner returns the user whose deleted mail the page is about. Only administrators can name
 // somebody else.
-func (v *visit) owner() string {
+func (v *request) owner() string {
 	if name := v.query("name"); name != "" && v.admin {
 		return name
 	}
@@ -69,14 +69,14 @@ func (v *visit) owner() string {
 }
 
 // deletedKeys returns the keys of SEARCH for the page's search.
-func (v *visit) deletedKeys() string {
+func (v *request) deletedKeys() string {
 	if v.query("search") == "" {
 		return "ALL"
 	}
 	return searchKeys(v.query("search"))
 }
 
-func (v *visit) deleted() error {
+func (v *request) deleted() error {
 	u, err := v.findUser(v.r, v.owner())
 	if err != nil {
 		return err

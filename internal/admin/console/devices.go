@@ -22,7 +22,7 @@ type deviceList struct {
 }
 
 // devices returns nil if the server sends no notices.
-func (v *visit) devices() (*deviceList, error) {
+func (v *request) devices() (*deviceList, error) {
 	if v.o.Admin.Push == nil {
 		return nil, nil
 	}
@@ -44,7 +44,7 @@ func (v *visit) devices() (*deviceList, error) {
 }
 
 // newDevice returns the device that the form describes. It ends with the user's password.
-func (v *visit) newDevice() push.Device {
+func (v *request) newDevice() push.Device {
 	d := push.Device{
 		Name:    v.field("name"),
 		Shows:   v.field("shows"),
@@ -57,7 +57,7 @@ func (v *visit) newDevice() push.Device {
 	return d
 }
 
-func (v *visit) addDevice() (string, error) {
+func (v *request) addDevice() (string, error) {
 	d := v.newDevice()
 	if utf8.RuneCountInString(d.Name) > push.MaxName {
 		return "", invalid("name", "the name can have at most "+plural(push.MaxName, "character"))
@@ -75,7 +75,7 @@ func (v *visit) addDevice() (string, error) {
 }
 
 // deviceSubject returns the name of the device in the form.
-func deviceSubject(v *visit) (string, error) {
+func deviceSubject(v *request) (string, error) {
 	devices, err := do(v, admin.ListDevices{User: v.user.Name})
 	if err != nil {
 		return "", err

@@ -17,7 +17,7 @@ type eventsPage struct {
 // maxRows is the largest number of connections or messages on a page, and of each node's dead letters.
 const maxRows = 200
 
-func (v *visit) events() error {
+func (v *request) events() error {
 	events, err := v.o.Admin.AllEvents(v.r.Context(), maxRows)
 	if err != nil {
 		return err
@@ -46,7 +46,7 @@ func (p eventsPage) HasHomes() bool {
 }
 
 // changeEvents changes the receiver or the dead letters in the row of the form.
-func (v *visit) changeEvents(do string) (int, error) {
+func (v *request) changeEvents(do string) (int, error) {
 	c := admin.EventChange{Do: do, Home: v.field("node"), Shard: v.field("shard")}
 	c.ID = v.field("id")
 	c.Group = v.field("group")
@@ -57,7 +57,7 @@ func (v *visit) changeEvents(do string) (int, error) {
 }
 
 // changeDead is changeEvents for dead letters.
-func (v *visit) changeDead(do string) (int, error) {
+func (v *request) changeDead(do string) (int, error) {
 	changed, err := v.changeEvents(do)
 	if err == nil && changed == 0 {
 		return 0, doneAlready("These events are no longer among the dead letters.")
@@ -66,7 +66,7 @@ func (v *visit) changeDead(do string) (int, error) {
 }
 
 // eventPlace returns words such as " on node n2" for the row of the form, or "".
-func (v *visit) eventPlace() string {
+func (v *request) eventPlace() string {
 	switch {
 	case v.field("node") != "":
 		return " on node " + v.field("node")
@@ -76,7 +76,7 @@ func (v *visit) eventPlace() string {
 	return ""
 }
 
-func deadSubject(v *visit) (string, error) {
+func deadSubject(v *request) (string, error) {
 	letters := "all dead letters"
 	if id := v.field("id"); id != "" {
 		letters = "dead letter " + id

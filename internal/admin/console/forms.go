@@ -10,10 +10,10 @@ import (
 )
 
 // field returns a field of a form that changes something, without the spaces around it.
-func (v *visit) field(name string) string { return strings.TrimSpace(v.r.PostFormValue(name)) }
+func (v *request) field(name string) string { return strings.TrimSpace(v.r.PostFormValue(name)) }
 
 // query is like field, and also finds the fields of a search.
-func (v *visit) query(name string) string { return strings.TrimSpace(v.r.FormValue(name)) }
+func (v *request) query(name string) string { return strings.TrimSpace(v.r.FormValue(name)) }
 
 // A fieldError is an error in one field of a form.
 type fieldError struct {
@@ -44,7 +44,7 @@ type refusedForm struct {
 }
 
 // refuseForm makes the next page show an error, and the entries of the form with this name.
-func (v *visit) refuseForm(form string, err error) {
+func (v *request) refuseForm(form string, err error) {
 	v.refused = refusedForm{form: form, text: v.textOf(err), entries: fieldsToKeep(v.r)}
 	if e, ok := errors.AsType[fieldError](err); ok {
 		v.refused.field = e.field

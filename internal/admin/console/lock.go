@@ -6,18 +6,18 @@ import (
 	"github.com/starling-mail/starling/internal/admin"
 )
 
-func (v *visit) lockUser() (string, error) {
+func (v *request) lockUser() (string, error) {
 	_, err := do(v, admin.LockUser{User: v.field("user")})
 	return "The user is locked." + v.routeNote(v.field("user")), err
 }
 
-func (v *visit) disableUser() (string, error) {
+func (v *request) disableUser() (string, error) {
 	err := change(v, admin.SetDisabled{User: v.field("user"), Disabled: true})
 	return "The user is disabled." + v.routeNote(v.field("user")), err
 }
 
 // routeNote returns sentences on the other servers at which a user keeps access, or "".
-func (v *visit) routeNote(user string) (note string) {
+func (v *request) routeNote(user string) (note string) {
 	route, _ := do(v, admin.GetLoginRoute{User: user}) // it fails only for an invalid name
 	if route.Backend != "" {
 		note += " The backend " + route.Backend + " checks the user's own password, which stays valid until you change it there."
@@ -29,7 +29,7 @@ func (v *visit) routeNote(user string) (note string) {
 }
 
 // remainingAccessNote returns sentences on the access that ending a user's connections leaves, or "".
-func (v *visit) remainingAccessNote(user string) (note string) {
+func (v *request) remainingAccessNote(user string) (note string) {
 	left, err := do(v, admin.GetRemainingAccess{User: user})
 	if err != nil {
 		return " Whether the user has app passwords, or clients under other names, cannot be checked at the moment."

@@ -34,7 +34,7 @@ type foundMessage struct {
 }
 
 // mail shows the latest messages of a user, or finds messages.
-func (v *visit) mail() error {
+func (v *request) mail() error {
 	page := mailPage{User: v.query("name"), Search: v.query("search"), Days: mailDays}
 	if page.User == "" {
 		return refuse(mailbox.NonExistent, "there is no such user")
@@ -53,7 +53,7 @@ func (v *visit) mail() error {
 
 // find returns the messages that w selects. Deleted messages are sorted by the time of their deletion.
 // If the text of a search is unusable, the page says so at its field.
-func (v *visit) find(w admin.MailWork) (found foundMail, err error) {
+func (v *request) find(w admin.MailWork) (found foundMail, err error) {
 	found.byBox = make(map[string]int)
 	var list []foundMessage
 	date := func(m foundMessage) time.Time {

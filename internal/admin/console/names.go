@@ -13,7 +13,7 @@ import (
 
 // namesIn returns the different names in a field, as the store would have them. Invalid ones stay as they
 // were typed.
-func (v *visit) namesIn(field string) (names []string) {
+func (v *request) namesIn(field string) (names []string) {
 	for _, name := range addresslist.Split(v.field(field)) {
 		if normal, err := v.o.Admin.Names.Normalize(name); err == nil {
 			name = normal
@@ -26,7 +26,7 @@ func (v *visit) namesIn(field string) (names []string) {
 }
 
 // namesInForm returns the names of users and servers that the request has. An error may begin with one.
-func (v *visit) namesInForm() []string {
+func (v *request) namesInForm() []string {
 	var names []string
 	for _, field := range []string{"user", "alias", "aliases", "owner", "server", "node", "group"} {
 		names = append(names, v.field(field))
@@ -37,7 +37,7 @@ func (v *visit) namesInForm() []string {
 
 // checkNames returns the normalised forms of new names for owner, which is empty for a new user. It
 // returns an error in the field if a name is invalid or exists.
-func (v *visit) checkNames(field string, typed []string, owner string) (names []string, err error) {
+func (v *request) checkNames(field string, typed []string, owner string) (names []string, err error) {
 	for _, text := range typed {
 		name, err := v.o.Admin.Names.Normalize(text)
 		if err != nil {
@@ -63,7 +63,7 @@ func (v *visit) checkNames(field string, typed []string, owner string) (names []
 
 // invalidName turns an error of Normalize into an error in a field. It names the character that
 // causes the error, if there is one.
-func (v *visit) invalidName(field, typed string, err error) error {
+func (v *request) invalidName(field, typed string, err error) error {
 	reason := v.textOf(err)
 	i := slices.IndexFunc([]rune(typed), func(r rune) bool { return unicode.IsSpace(r) || unicode.In(r, unicode.C) })
 	if i >= 0 {

@@ -10,13 +10,13 @@ import (
 )
 
 // generated returns a new password for a user, which is the same if the form comes twice.
-func (v *visit) generated() string {
+func (v *request) generated() string {
 	_, password, _ := v.formPassword()
 	return strings.ReplaceAll(password, " ", "")[:16] // otherwise it would look like an app password
 }
 
 // hasGenerated reports whether a user's password is the result of generated.
-func (v *visit) hasGenerated(u mailbox.User) (bool, error) {
+func (v *request) hasGenerated(u mailbox.User) (bool, error) {
 	right, err := v.o.Hasher.Verify(v.r.Context(), u.Hash(), v.generated())
 	if mailbox.KindOf(err) == mailbox.Corrupt { // the user has no password
 		return false, nil
@@ -25,10 +25,10 @@ func (v *visit) hasGenerated(u mailbox.User) (bool, error) {
 }
 
 // seenPassword identifies a user's present password, and tells nothing about it.
-func (v *visit) seenPassword(u mailbox.User) string { return v.derive("password " + u.Password) }
+func (v *request) seenPassword(u mailbox.User) string { return v.derive("password " + u.Password) }
 
 // notePassword adds the field "seen" to the question, so that its answer replaces only this password.
-func (v *visit) notePassword() (string, error) {
+func (v *request) notePassword() (string, error) {
 	u, err := v.findUser(v.r, v.field("user"))
 	if err != nil {
 		return "", err
@@ -43,7 +43,7 @@ func (v *visit) notePassword() (string, error) {
 }
 
 // passwordNote returns sentences on a user's lock and login source after a new password, or "".
-func (v *visit) passwordNote(user string) (note string) {
+func (v *request) passwordNote(user string) (note string) {
 	state, err := do(v, admin.GetPasswordState{User: user})
 	if err != nil {
 		return " Whether the user is locked, or in a login source, cannot be checked at the moment."
@@ -58,7 +58,7 @@ func (v *visit) passwordNote(user string) (note string) {
 }
 
 // newPassword gives a user a generated password and shows it.
-func (v *visit) newPassword() error {
+func (v *request) newPassword() error {
 	u, err := v.findUser(v.r, v.field("user"))
 	if err != nil {
 		return err
@@ -78,13 +78,13 @@ func (v *visit) newPassword() error {
 }
 
 // toGeneratedPassword redirects to the page that shows the form's password, so that a reload changes nothing.
-func (v *visit) toGeneratedPassword(user, note string) error {
+func (v *request) toGeneratedPassword(user, note string) error {
 	query := url.Values{"form": {v.field("form")}, "user": {user}}
 	return v.back("/new-password?"+query.Encode(), notice{Text: note})
 }
 
 // generatedPassword shows the password that a form of this login has generated, while it is valid.
-func (v *visit) generatedPassword() error {
+func (v *request) generatedPassword() error {
 	u, err := v.findUser(v.r, v.query("user"))
 	if mailbox.KindOf(err) == mailbox.NonExistent {
 		return v.searchUsers(v.query("user"))
@@ -103,7 +103,7 @@ func (v *visit) generatedPassword() error {
 	return v.showPassword(u.Name)
 }
 
-func (v *visit) showPassword(user string) error {
+func (v *request) showPassword(user string) error {
 	return v.show("secret", "The new password of "+user, secretPage{
 		User:     user,
 		Password: v.generated(),

@@ -25,13 +25,13 @@ type Node struct {
 }
 
 // askNodes returns the nodes that answer, and the names of all others.
-func (v *visit) askNodes() (nodes []Node, lacking []string, err error) {
+func (v *request) askNodes() (nodes []Node, lacking []string, err error) {
 	nodes, unanswered, err := v.o.Nodes(v.r.Context())
 	return nodes, v.withMissing(unanswered), err
 }
 
 // withMissing adds the missing nodes to the names of those that did not answer.
-func (v *visit) withMissing(unanswered []string) []string {
+func (v *request) withMissing(unanswered []string) []string {
 	if v.o.Missing == nil {
 		return unanswered
 	}

@@ -34,7 +34,7 @@ func Summarize(nodes []Node, unanswered []string) status.Summary {
 	return status.Summarize(list, unanswered, time.Now())
 }
 
-func (v *visit) overview() error {
+func (v *request) overview() error {
 	nodes, unanswered, err := v.o.Nodes(v.r.Context())
 	if err != nil {
 		return err

@@ -19,7 +19,7 @@ type programSettings struct {
 	Servers []programServer
 }
 
-func (v *visit) programs() programSettings {
+func (v *request) programs() programSettings {
 	p := programSettings{User: v.user.Name}
 	if strings.Contains(p.User, "@") {
 		p.User = v.o.Programs.LoginName(p.User)
@@ -35,7 +35,7 @@ func (v *visit) programs() programSettings {
 // profilePath is the path of a configuration profile for Apple's devices, also in package autoconfig.
 const profilePath = "/apple.mobileconfig"
 
-func (v *visit) profile() error {
+func (v *request) profile() error {
 	r := v.r.Clone(v.r.Context())
 	r.URL.RawQuery = ""
 	if strings.Contains(v.user.Name, "@") { // otherwise the device asks for the address

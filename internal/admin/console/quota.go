@@ -13,7 +13,7 @@ func seenQuota(q mailbox.Quota) string { return fmt.Sprint(q.Limits, q.Own) }
 
 // checkQuotaAsSeen returns an error if somebody has changed the quota to q since the administrator has
 // loaded the page.
-func (v *visit) checkQuotaAsSeen(q mailbox.Quota) error {
+func (v *request) checkQuotaAsSeen(q mailbox.Quota) error {
 	if v.field("seen") == seenQuota(q) {
 		return nil
 	}
@@ -22,7 +22,7 @@ func (v *visit) checkQuotaAsSeen(q mailbox.Quota) error {
 }
 
 // limits returns the quota in the form. Limits on mailboxes stay as they are.
-func (v *visit) limits() (mailbox.QuotaLimits, error) {
+func (v *request) limits() (mailbox.QuotaLimits, error) {
 	l, err := quota.ParseLimits(v.field("storage"), "")
 	if err != nil {
 		return l, inField("storage", err)

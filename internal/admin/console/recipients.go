@@ -10,7 +10,7 @@ import (
 
 // recipientOf returns the name of the local user who gets the mail for an address, or "". It tries the
 // same names as a delivery, except those in without.
-func (v *visit) recipientOf(address string, without []string) (string, error) {
+func (v *request) recipientOf(address string, without []string) (string, error) {
 	forms, err := v.o.Admin.Names.Recipients(address)
 	if err != nil {
 		return "", nil // no mail has such a recipient
@@ -36,7 +36,7 @@ func (v *visit) recipientOf(address string, without []string) (string, error) {
 
 // mailFor says who gets the mail for these addresses once the names in without are removed. when is an
 // adverb, such as "now".
-func (v *visit) mailFor(addresses, without []string, when string) string {
+func (v *request) mailFor(addresses, without []string, when string) string {
 	var recipients []string
 	addressesOf := make(map[string][]string)
 	for _, address := range addresses {
@@ -61,7 +61,7 @@ func (v *visit) mailFor(addresses, without []string, when string) string {
 }
 
 // mailAfterRemoval is mailFor for names that are about to be removed, or have just been.
-func (v *visit) mailAfterRemoval(names []string, when string) string {
+func (v *request) mailAfterRemoval(names []string, when string) string {
 	text := v.mailFor(names, names, when)
 	if v.o.OtherRecipients {
 		text += " This does not apply to an address that a login source or a backend knows."

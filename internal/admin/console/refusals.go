@@ -12,7 +12,7 @@ import (
 const maxRefusals = 20
 
 // refusals returns the latest refused logins with certain names, and the nodes that did not answer.
-func (v *visit) refusals(with func(name string) bool) ([]auth.Refusal, []string, error) {
+func (v *request) refusals(with func(name string) bool) ([]auth.Refusal, []string, error) {
 	list, unanswered, err := v.o.Admin.Refusals(v.r.Context())
 	list = slices.DeleteFunc(list, func(r auth.Refusal) bool { return !with(r.User) })
 	slices.SortFunc(list, func(a, b auth.Refusal) int { return b.Last.Compare(a.Last) })
@@ -20,7 +20,7 @@ func (v *visit) refusals(with func(name string) bool) ([]auth.Refusal, []string,
 }
 
 // lockouts returns the present delays of a user's logins, as sentences.
-func (v *visit) lockouts(user string) (list []string, err error) {
+func (v *request) lockouts(user string) (list []string, err error) {
 	locked, err := do(v, admin.ListLockouts{Selection: admin.Selection{User: user}})
 	for _, l := range locked.Lockouts {
 		where := "new addresses"

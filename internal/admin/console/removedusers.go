@@ -11,7 +11,7 @@ import (
 )
 
 // removedUsers returns the users who can be restored, and have a name or alias that has accepts.
-func (v *visit) removedUsers(has func(name string) bool) ([]admin.RemovedUser, error) {
+func (v *request) removedUsers(has func(name string) bool) ([]admin.RemovedUser, error) {
 	if v.o.Operator != nil {
 		return nil, nil
 	}
@@ -30,7 +30,7 @@ func describeRemoved(u admin.RemovedUser) string {
 }
 
 // formerOwners returns a note on the removed users who had one of these normalised names, or "".
-func (v *visit) formerOwners(names []string) (string, error) {
+func (v *request) formerOwners(names []string) (string, error) {
 	removed, err := v.removedUsers(func(name string) bool { return slices.Contains(names, name) })
 	if len(removed) == 0 {
 		return "", err
@@ -44,7 +44,7 @@ func (v *visit) formerOwners(names []string) (string, error) {
 }
 
 // chosenRemoved returns the removed user in the row of the form.
-func (v *visit) chosenRemoved() (admin.RemovedUser, error) {
+func (v *request) chosenRemoved() (admin.RemovedUser, error) {
 	id := v.field("id")
 	list, err := do(v, admin.ListRemoved{})
 	if err != nil {
@@ -59,7 +59,7 @@ func (v *visit) chosenRemoved() (admin.RemovedUser, error) {
 	return admin.RemovedUser{}, refuse(mailbox.NonExistent, "this user can no longer be restored")
 }
 
-func (v *visit) restoreDetails() (string, error) {
+func (v *request) restoreDetails() (string, error) {
 	removed, err := v.chosenRemoved()
 	if err != nil {
 		return "", err
@@ -76,14 +76,14 @@ func (v *visit) restoreDetails() (string, error) {
 }
 
 // takenAliases returns a note on the aliases that a restored user does not get back, or "".
-func (v *visit) takenAliases(aliases []string) string {
+func (v *request) takenAliases(aliases []string) string {
 	if len(aliases) == 0 {
 		return ""
 	}
 	return " Aliases that other users have taken are left out. " + v.mailFor(aliases, nil, "still")
 }
 
-func (v *visit) restoreUser() (string, error) {
+func (v *request) restoreUser() (string, error) {
 	removed, err := v.chosenRemoved()
 	if err != nil {
 		return "", err

@@ -18,7 +18,7 @@ func deletedPath(user string) string { return "/deleted?" + url.Values{"name": {
 
 // restore restores the chosen messages, those of a folder, or all that a search finds. It needs no
 // confirmation, because the user can delete them again.
-func (v *visit) restore() error {
+func (v *request) restore() error {
 	if err := v.checkAccount(v.owner()); err != nil {
 		return err
 	}
@@ -62,7 +62,7 @@ func (v *visit) restore() error {
 
 // chosenRestores returns the work that the form requests. A message that was ticked is restored even if
 // it is a duplicate.
-func (v *visit) chosenRestores(user string) (works []admin.MailWork, err error) {
+func (v *request) chosenRestores(user string) (works []admin.MailWork, err error) {
 	if v.field("all") != "" {
 		return []admin.MailWork{{Do: admin.MailRestore, User: user, Keys: v.deletedKeys(), SkipDuplicates: true}}, nil
 	}
@@ -125,7 +125,7 @@ func (r *restoreResult) String() string {
 }
 
 // explainQuota names the need of the messages that works have left, and each quota that it exceeds.
-func (v *visit) explainQuota(account mailbox.AccountID, works []admin.MailWork) string {
+func (v *request) explainQuota(account mailbox.AccountID, works []admin.MailWork) string {
 	const unknown = "A quota has no room for them."
 	var need mailbox.QuotaUsage
 	count := func(report admin.MailReport) {

@@ -128,31 +128,31 @@ func (s *Server) routes() http.Handler {
 	}
 	mux.HandleFunc("GET /login", s.showLogin)
 	mux.HandleFunc("POST /login", s.logIn)
-	for pattern, serve := range map[string]func(*visit) error{
-		"GET /account":       (*visit).account,
-		"POST /password":     (*visit).changePassword,
-		"POST /app-password": (*visit).addAppPassword,
-		"GET /app-password":  (*visit).appPassword,
-		"GET " + profilePath: (*visit).profile,
-		"GET /deleted":       (*visit).deleted,
-		"POST /restore":      (*visit).restore,
+	for pattern, serve := range map[string]func(*request) error{
+		"GET /account":       (*request).account,
+		"POST /password":     (*request).changePassword,
+		"POST /app-password": (*request).addAppPassword,
+		"GET /app-password":  (*request).appPassword,
+		"GET " + profilePath: (*request).profile,
+		"GET /deleted":       (*request).deleted,
+		"POST /restore":      (*request).restore,
 	} {
 		mux.Handle(pattern, s.once(s.page(ownAccount(serve))))
 	}
-	mux.Handle("POST /logout", s.page((*visit).logout))
-	mux.Handle("POST /do", s.once(s.page((*visit).do)))
-	mux.Handle("/", s.page((*visit).missing))
-	for pattern, serve := range map[string]func(*visit) error{
-		"GET /{$}":          (*visit).overview,
-		"GET /connections":  (*visit).connections,
-		"GET /commands":     (*visit).commands,
-		"GET /users":        (*visit).users,
-		"GET /user":         (*visit).oneUser,
-		"GET /new-password": (*visit).generatedPassword,
-		"GET /mail":         (*visit).mail,
-		"GET /events":       (*visit).events,
-		"GET /servers":      (*visit).servers,
-		"GET /certificates": (*visit).certificates,
+	mux.Handle("POST /logout", s.page((*request).logout))
+	mux.Handle("POST /do", s.once(s.page((*request).do)))
+	mux.Handle("/", s.page((*request).missing))
+	for pattern, serve := range map[string]func(*request) error{
+		"GET /{$}":          (*request).overview,
+		"GET /connections":  (*request).connections,
+		"GET /commands":     (*request).commands,
+		"GET /users":        (*request).users,
+		"GET /user":         (*request).oneUser,
+		"GET /new-password": (*request).generatedPassword,
+		"GET /mail":         (*request).mail,
+		"GET /events":       (*request).events,
+		"GET /servers":      (*request).servers,
+		"GET /certificates": (*request).certificates,
 	} {
 		mux.Handle(pattern, s.page(adminOnly(serve)))
 	}

@@ -10,7 +10,7 @@ import (
 // checkAccount returns an error unless name is still the name of the account that the form's page has
 // shown, which is in the field "account". The error is of kind NonExistent if that account was removed
 // and nobody has its name. Forms for the users of backends have no account.
-func (v *visit) checkAccount(name string) error {
+func (v *request) checkAccount(name string) error {
 	shown := v.field("account")
 	if shown == "" {
 		return nil

@@ -18,7 +18,7 @@ const noLookupText = "Your password is in another system, which cannot be asked 
 
 // sourcePassword returns the user's password in the source that has verified this login. It is zero if
 // the store has the password.
-func (v *visit) sourcePassword(fresh bool) (auth.SourcePassword, error) {
+func (v *request) sourcePassword(fresh bool) (auth.SourcePassword, error) {
 	if v.user.HasPassword() {
 		return auth.SourcePassword{}, nil
 	}
@@ -38,7 +38,7 @@ func (v *visit) sourcePassword(fresh bool) (auth.SourcePassword, error) {
 }
 
 // sourceHash returns the value for mailbox.AppPassword.SourceHash, or an error of sourcePassword.
-func (v *visit) sourceHash() (string, error) {
+func (v *request) sourceHash() (string, error) {
 	p, err := v.sourcePassword(true)
 	if err != nil || !p.Confirmed {
 		return "", err

@@ -26,7 +26,7 @@ type connectedUser struct {
 
 // findUpstreamUsers returns nil if there are no backends. has reports whether a name matches the
 // search.
-func (v *visit) findUpstreamUsers(search string, has func(name string) bool, local []admin.User) (*upstreamUsers, error) {
+func (v *request) findUpstreamUsers(search string, has func(name string) bool, local []admin.User) (*upstreamUsers, error) {
 	if v.o.Admin.Director == nil {
 		return nil, nil
 	}
@@ -70,7 +70,7 @@ func (v *visit) findUpstreamUsers(search string, has func(name string) bool, loc
 
 // mayBeOnUpstream reports whether a backend serves a name. If its lookup or pool fails, the user's
 // page says so.
-func (v *visit) mayBeOnUpstream(name string) bool {
+func (v *request) mayBeOnUpstream(name string) bool {
 	server, err := do(v, admin.ServerOf{User: name})
 	if err != nil {
 		return mailbox.KindOf(err) != mailbox.NonExistent

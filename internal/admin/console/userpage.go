@@ -34,13 +34,13 @@ func (p userPage) Since(t time.Time) time.Duration { return p.Connections.Now.Su
 // userPath returns the path of the page about a user.
 func userPath(name string) string { return "/user?" + url.Values{"name": {name}}.Encode() }
 
-func (v *visit) oneUser() error { return v.showUser(v.query("name")) }
+func (v *request) oneUser() error { return v.showUser(v.query("name")) }
 
 // userOfForm shows the page of the user whom an action concerns.
-func (v *visit) userOfForm() error { return v.showUser(v.field("user")) }
+func (v *request) userOfForm() error { return v.showUser(v.field("user")) }
 
 // searchUsers sends the browser to the users whose names contain a text.
-func (v *visit) searchUsers(text string) error {
+func (v *request) searchUsers(text string) error {
 	http.Redirect(v.w, v.r, "/users?"+url.Values{"search": {text}}.Encode(), http.StatusSeeOther)
 	return nil
 }
@@ -58,7 +58,7 @@ func (p userPage) LocalPart() string {
 	return local
 }
 
-func (v *visit) showUser(name string) error {
+func (v *request) showUser(name string) error {
 	if _, err := v.o.Admin.Names.Normalize(name); err != nil {
 		return v.searchUsers(name)
 	}
@@ -100,7 +100,7 @@ func (v *visit) showUser(name string) error {
 }
 
 // addLocalUser adds the user with this name to the page, if the store has one.
-func (v *visit) addLocalUser(page *userPage, name string) error {
+func (v *request) addLocalUser(page *userPage, name string) error {
 	if v.o.Operator != nil {
 		return nil
 	}

@@ -41,7 +41,7 @@ type userRow struct {
 	Quota mailbox.Quota
 }
 
-func (v *visit) users() error {
+func (v *request) users() error {
 	var all []admin.User
 	var err error
 	if v.o.Operator == nil {
@@ -106,7 +106,7 @@ func (v *visit) users() error {
 }
 
 // sortByStorage sorts users by the size of their mail, the largest first.
-func (v *visit) sortByStorage(users []admin.User) error {
+func (v *request) sortByStorage(users []admin.User) error {
 	sizes := make(map[mailbox.AccountID]int64, len(users))
 	var mu sync.Mutex
 	var reads errgroup.Group
@@ -129,7 +129,7 @@ func (v *visit) sortByStorage(users []admin.User) error {
 }
 
 // audit logs a command of an administrator, or a change that users make to their own accounts.
-func (v *visit) audit(command, user string, err error) {
+func (v *request) audit(command, user string, err error) {
 	line := v.o.Log.Info().Str("remote", v.client.address.String()).Str("by", v.user.Name).Str("command", command).Str("user", user)
 	for _, name := range []string{"server", "node", "group", "id"} { // the row of the button
 		if value := v.r.PostFormValue(name); value != "" {

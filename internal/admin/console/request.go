@@ -12,8 +12,8 @@ import (
 	"github.com/starling-mail/starling/mailbox"
 )
 
-// A visit is one request of a user who has logged in.
-type visit struct {
+// A request is an HTTP request of a user who has logged in.
+type request struct {
 	*Server
 	login
 	w       http.ResponseWriter
@@ -25,8 +25,10 @@ type visit struct {
 	refused refusedForm // likewise
 }
 
-func (s *Server) visit(w http.ResponseWriter, r *http.Request, c client, n login) *visit {
-	return &visit{
+type visit = request
+
+func (s *Server) visit(w http.ResponseWriter, r *http.Request, c client, n login) *request {
+	return &request{
 		Server: s,
 		login:  n,
 		w:      w,
@@ -41,7 +43,7 @@ func (s *Server) visit(w http.ResponseWriter, r *http.Request, c client, n login
 func isLive(r *http.Request) bool { return r.Header.Get("X-Live") != "" }
 
 // page returns the handler of a page that needs a login.
-func (s *Server) page(serve func(*visit) error) http.Handler {
+func (s *Server) page(serve func(*request) error) http.Handler {
 	return http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 		c := s.clientOf(r)
 		n, found, err := s.findLogin(r, c)
@@ -62,12 +64,12 @@ func (s *Server) page(serve func(*visit) error) http.Handler {
 }
 
 // do carries out an operation of an administrator.
-func do[Out any](v *visit, o admin.Operation[Out]) (Out, error) {
+func do[Out any](v *request, o admin.Operation[Out]) (Out, error) {
 	return admin.Do(v.r.Context(), v.o.Admin, o)
 }
 
 // change carries out an operation without an answer.
-func change(v *visit, o admin.Operation[admin.None]) error {
+func change(v *request, o admin.Operation[admin.None]) error {
 	_, err := do(v, o)
 	return err
 }
@@ -84,7 +86,7 @@ func fieldsToKeep(r *http.Request) url.Values {
 
 // offer lets the user send a form again that came without a login, or from the page of an earlier
 // one. Another website may have sent it, so the user must agree.
-func (v *visit) offer(status int, path string, fields url.Values) error {
+func (v *request) offer(status int, path string, fields url.Values) error {
 	switch path {
 	case "/password":
 		const text = "The form came after the end of your login. " +
@@ -106,8 +108,8 @@ func (v *visit) offer(status int, path string, fields url.Values) error {
 }
 
 // adminOnly returns a page that only administrators can see. Other users see their own account.
-func adminOnly(serve func(*visit) error) func(*visit) error {
-	return func(v *visit) error {
+func adminOnly(serve func(*request) error) func(*request) error {
+	return func(v *request) error {
 		switch {
 		case v.admin:
 			return serve(v)
@@ -123,8 +125,8 @@ func adminOnly(serve func(*visit) error) func(*visit) error {
 
 // ownAccount returns a page about the user's own mail or password, which Options.Operator does not
 // have.
-func ownAccount(serve func(*visit) error) func(*visit) error {
-	return func(v *visit) error {
+func ownAccount(serve func(*request) error) func(*request) error {
+	return func(v *request) error {
 		if v.o.Operator != nil {
 			return v.missing()
 		}
@@ -134,7 +136,7 @@ func ownAccount(serve func(*visit) error) func(*visit) error {
 
 // whyNoAdmin explains why an administrator sees only one account. It returns "" for other users,
 // and if administration is possible.
-func (v *visit) whyNoAdmin() string {
+func (v *request) whyNoAdmin() string {
 	switch {
 	case !v.user.Admin || v.admin:
 		return ""
@@ -150,9 +152,9 @@ func refuse(kind mailbox.Kind, text string) error {
 	return &mailbox.Error{Kind: kind, Op: "console", Text: text}
 }
 
-func (v *visit) missing() error { return refuse(mailbox.NonExistent, "there is no such page") }
+func (v *request) missing() error { return refuse(mailbox.NonExistent, "there is no such page") }
 
-func (v *visit) logout() error {
+func (v *request) logout() error {
 	setCookie(v.w, v.client, loginCookie, "")
 	if err := v.logins.end(v.r.Context(), v.login); err != nil {
 		return err
@@ -162,11 +164,11 @@ func (v *visit) logout() error {
 }
 
 // show sends a page.
-func (v *visit) show(page, title string, data any) error {
+func (v *request) show(page, title string, data any) error {
 	return v.send(http.StatusOK, page, title, data)
 }
 
-func (v *visit) send(status int, page, title string, data any) error {
+func (v *request) send(status int, page, title string, data any) error {
 	out := view{
 		Title:   title,
 		Page:    page,
@@ -193,19 +195,19 @@ func (v *visit) send(status int, page, title string, data any) error {
 }
 
 // back shows a notice on the page with this path.
-func (v *visit) back(path string, text notice) error {
+func (v *request) back(path string, text notice) error {
 	setCookie(v.w, v.client, noticeCookie, text.String())
 	http.Redirect(v.w, v.r, path, http.StatusSeeOther)
 	return nil
 }
 
 // backWithError shows why a change has failed, on the page with this path.
-func (v *visit) backWithError(path, text string) error {
+func (v *request) backWithError(path, text string) error {
 	return v.back(path, notice{Text: text, Wrong: true})
 }
 
 // explain sends a page with an error.
-func (v *visit) explain(err error) {
+func (v *request) explain(err error) {
 	status := http.StatusInternalServerError
 	switch mailbox.KindOf(err) {
 	case mailbox.NonExistent, mailbox.Expunged:
@@ -222,7 +224,7 @@ func (v *visit) explain(err error) {
 
 // textOf returns the text of an error for the user. The causes of internal errors are only in the
 // log.
-func (v *visit) textOf(err error) string {
+func (v *request) textOf(err error) string {
 	e, ok := errors.AsType[*mailbox.Error](err)
 	switch {
 	case ok && e.Text != "":
