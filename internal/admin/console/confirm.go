@@ -12,6 +12,7 @@ import (
 // confirmPage asks the user to confirm an action.
 type confirmPage struct {
 	Question, Note, Button string
+	Names                  []string
 	Path                   string // receives the fields
 	Fields                 url.Values
 	Back                   string
@@ -32,13 +33,19 @@ func doneIfGone(err error, text string) error {
 }
 
 // do asks for the confirmation of an action. After the confirmation it makes the change.
-func (v *visit) do() error {
+func (v *request) do() error {
 	a, known := actions[v.field("do")]
 	if !known {
 		return refuse(mailbox.Cannot, "there is no such action")
 	}
 	if a.admin && !v.admin {
 		return refuse(mailbox.NoPerm, "this is only possible for administrators")
+	}
+	if err := v.checkAccount(v.field("user")); err != nil {
+		if v.field("do") == "remove user" && mailbox.KindOf(err) == mailbox.NonExistent { // as after a second click
+			return v.back(a.back, notice{Text: v.field("user") + " is removed."})
+		}
+		return v.backWithError(v.origin(), v.textOf(err))
 	}
 	err := v.act(a)
 	done, isDone := errors.AsType[doneAlready](err)
@@ -55,7 +62,7 @@ func (v *visit) do() error {
 }
 
 // act sends the question or the result of an action, unless it returns an error.
-func (v *visit) act(a action) (err error) {
+func (v *request) act(a action) (err error) {
 	user := v.user.Name
 	if a.admin {
 		user = v.field("user")
@@ -83,7 +90,7 @@ func (v *visit) act(a action) (err error) {
 	return v.back(cmp.Or(a.back, v.origin()), notice{Text: done})
 }
 
-func (v *visit) ask(a action, subject string) (err error) {
+func (v *request) ask(a action, subject string) (err error) {
 	details := ""
 	if a.details != nil {
 		details, err = a.details(v)
@@ -91,10 +98,15 @@ func (v *visit) ask(a action, subject string) (err error) {
 			return err
 		}
 	}
+	var names []string
+	if a.names != nil {
+		names = a.names(v)
+	}
 	question := strings.Replace(a.question, "%s", subject, 1)
 	return v.show("confirm", question, confirmPage{
 		Question: question,
 		Note:     strings.TrimSpace(details + " " + a.note),
+		Names:    names,
 		Button:   a.button,
 		Path:     "/do",
 		Fields:   fieldsToKeep(v.r),
@@ -102,9 +114,9 @@ func (v *visit) ask(a action, subject string) (err error) {
 	})
 }
 
-// origin returns the path of the page that has the form of an action.
-func (v *visit) origin() string {
-	switch from := v.field("from"); from {
+// origin returns the path of the page that has the form.
+func (v *request) origin() string {
+	switch v.field("from") {
 	case "user":
 		return userPath(v.field("user"))
 	case "users":
@@ -114,14 +126,19 @@ func (v *visit) origin() string {
 		return "/users"
 	case "servers":
 		return v.pathWith("/servers", "user")
-	case "connections", "events":
-		return "/" + from
+	case "connections":
+		return connectionsPath(v.field("search"), v.field("address"))
+	case "events":
+		return "/events"
+	}
+	if v.r.URL.Path == "/restore" {
+		return deletedPath(v.owner())
 	}
 	return "/account"
 }
 
 // pathWith returns a path with those of these fields that are not empty.
-func (v *visit) pathWith(path string, fields ...string) string {
+func (v *request) pathWith(path string, fields ...string) string {
 	query := url.Values{}
 	for _, name := range fields {
 		if v.field(name) != "" {

@@ -26,14 +26,15 @@ type connectedUser struct {
 
 // findUpstreamUsers returns nil if there are no backends. has reports whether a name matches the
 // search.
-func (v *visit) findUpstreamUsers(search string, has func(name string) bool, local []admin.User) (*upstreamUsers, error) {
+func (v *request) findUpstreamUsers(search string, has func(name string) bool, local []admin.User) (*upstreamUsers, error) {
 	if v.o.Admin.Director == nil {
 		return nil, nil
 	}
 	var found upstreamUsers
 	byName := make(map[string]connectedUser)
+	var unanswered []string
 	err := admin.Each(v.r.Context(), v.o.Admin, admin.ListConnections{}, func(i admin.ConnectionItem) {
-		found.Unanswered = strings.Join(i.Unanswered, ", ") // only in the last item
+		unanswered = i.Unanswered // only in the last item
 		c := i.Connection
 		if c == nil || !has(c.User) {
 			return
@@ -49,6 +50,7 @@ func (v *visit) findUpstreamUsers(search string, has func(name string) bool, loc
 	if err != nil {
 		return nil, err
 	}
+	found.Unanswered = strings.Join(v.withMissing(unanswered), ", ")
 	for _, u := range local {
 		delete(byName, u.Name)
 	}
@@ -68,7 +70,7 @@ func (v *visit) findUpstreamUsers(search string, has func(name string) bool, loc
 
 // mayBeOnUpstream reports whether a backend serves a name. If its lookup or pool fails, the user's
 // page says so.
-func (v *visit) mayBeOnUpstream(name string) bool {
+func (v *request) mayBeOnUpstream(name string) bool {
 	server, err := do(v, admin.ServerOf{User: name})
 	if err != nil {
 		return mailbox.KindOf(err) != mailbox.NonExistent
