@@ -114,11 +114,7 @@ func (s *Server) addCounters(f *status.Facts) {
 		n.Commands += c.All().Count()
 		n.FailedCommands += c.Errors()
 	}
-	for _, c := range f.Stages {
-		if c.Protocol == "imap" && (c.Stage == clientstage.Login || c.Stage == clientstage.Command) {
-			n.Failures += c.Attempts[clientstage.Failed]
-		}
-	}
+	n.Failures = imap.Failures
 	n.Notifications = imap.Notifications.Count()
 	bus := s.bus.Stats()
 	n.Events = bus.Published
