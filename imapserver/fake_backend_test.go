@@ -61,19 +61,21 @@ func (fakeSelection) FirstUnseen() (number, messages uint32) { return 0, 0 }
 
 func (b *boundBackend) BeginSelect(bool) mailstore.Selection { return fakeSelection{b.store, b} }
 
-func (*boundBackend) Known(string, bool) (mailstore.Info, bool)                      { return mailstore.Info{}, false }
-func (*boundBackend) Answer(mailbox.ID) ([]imap.Flag, bool)                          { return nil, false }
-func (*boundBackend) IsPolled(context.Context, mailbox.ID) bool                      { return false }
-func (*boundBackend) Appended(context.Context, mailbox.ID, imap.UID) *mailbox.Change { return nil }
-func (*boundBackend) PollInterval() time.Duration                                    { return time.Minute }
-func (*boundBackend) MayLackModSeqs() bool                                           { return true }
-func (*boundBackend) ClientDelimiter() byte                                          { return 0 }
-func (*boundBackend) ContentKey(mailbox.ID) uint64                                   { return 0 }
-func (*boundBackend) Clients() int                                                   { return 2 }
-func (*boundBackend) MayUseMaster() bool                                             { return false }
-func (*boundBackend) Alerts(cursor uint32) ([]string, uint32)                        { return nil, cursor }
-func (*boundBackend) IsOutage(string, error) bool                                    { return false }
-func (b *boundBackend) Writer(mailbox.ID) mailstore.Writer                           { return b.store }
+func (*boundBackend) CachedMailbox(string, bool) (mailstore.Info, bool) {
+	return mailstore.Info{}, false
+}
+func (*boundBackend) PermanentFlags(mailbox.ID) ([]imap.Flag, bool)                     { return nil, false }
+func (*boundBackend) IsPolled(context.Context, mailbox.ID) bool                         { return false }
+func (*boundBackend) AwaitAppend(context.Context, mailbox.ID, imap.UID) *mailbox.Change { return nil }
+func (*boundBackend) PollInterval() time.Duration                                       { return time.Minute }
+func (*boundBackend) MayLackModSeqs() bool                                              { return true }
+func (*boundBackend) ClientDelimiter() byte                                             { return 0 }
+func (*boundBackend) ContentKey(mailbox.ID) uint64                                      { return 0 }
+func (*boundBackend) Clients() int                                                      { return 2 }
+func (*boundBackend) MayUseMaster() bool                                                { return false }
+func (*boundBackend) Alerts(cursor uint32) ([]string, uint32)                           { return nil, cursor }
+func (*boundBackend) IsOutage(string, error) bool                                       { return false }
+func (b *boundBackend) Writer(mailbox.ID) mailstore.Writer                              { return b.store }
 
 func (b *boundBackend) TrackedID(box mailbox.ID) mailbox.ID {
 	if b.trackedID == nil {
@@ -90,7 +92,7 @@ func (b *boundBackend) Poll(ctx context.Context, box mailbox.ID) (*mailbox.Chang
 	return &mailbox.Change{Mailbox: box, Account: b.account, Line: s.Line, ModSeq: s.ModSeq, Truncated: true}, nil
 }
 
-func (b *boundBackend) Look(ctx context.Context, box mailbox.ID) *mailbox.Change {
+func (b *boundBackend) PollSelected(ctx context.Context, box mailbox.ID) *mailbox.Change {
 	change, _ := b.Poll(ctx, box)
 	return change
 }
@@ -141,7 +143,7 @@ func (b *boundBackend) Destination(ctx context.Context, name string) (mailstore.
 	return info, func() {}, err
 }
 
-func (b *boundBackend) Close(ctx context.Context, box mailbox.ID) (*mailbox.Change, error) {
+func (b *boundBackend) ExpungeOnClose(ctx context.Context, box mailbox.ID) (*mailbox.Change, error) {
 	return b.store.Expunge(ctx, box, imap.UIDSet{{Start: 1, Stop: math.MaxUint32}})
 }
 

@@ -124,7 +124,7 @@ func (f *fetcher) eachRecent(
 
 // bodyKey returns the selected mailbox as a key of the bodyCache, without a UID.
 func (f *fetcher) bodyKey() bodyKey {
-	return bodyKey{box: f.session.box, uidValidity: f.session.view.UIDValidity(), content: f.account.mailboxes.contentKey(f.session.box)}
+	return bodyKey{box: f.session.box, uidValidity: f.session.view.UIDValidity(), content: f.account.contentKey(f.session.box)}
 }
 
 // openBody returns the bytes of a message.
@@ -166,7 +166,7 @@ type bodyKey struct {
 	box         mailbox.ID
 	uidValidity uint32
 	uid         imap.UID
-	content     uint64 // see mailboxAccess.contentKey
+	content     uint64 // see account.contentKey
 	// headerWith are the fields of an entry that has only the header. 0: it has the whole message.
 	headerWith mailstore.Fields
 }

@@ -251,7 +251,7 @@ func (c *bodyCopy) Write(p []byte) (int, error) {
 // tap returns item.Data. If another client could find the message in the cache, the result also copies
 // the octets to c.
 func (f *fetcher) tap(item *mailstore.RelayedItem, c *bodyCopy) io.Reader {
-	if f.bodyCache == 0 || item.Binary || item.Section.Partial != nil || item.Size > f.bodyCache/16 || !f.account.mailboxes.sharesContent() {
+	if f.bodyCache == 0 || item.Binary || item.Section.Partial != nil || item.Size > f.bodyCache/16 || !f.account.sharesContent() {
 		return item.Data
 	}
 	c.row.Body = make([]byte, 0, item.Size)

@@ -107,7 +107,7 @@ func (so *sorter) keepSortValues(box sorting.Mailbox, batches []*sorting.Batch) 
 
 func (so *sorter) sortedMailbox() sorting.Mailbox {
 	id := so.session.box
-	content := so.account.mailboxes.contentKey(so.session.box)
+	content := so.account.contentKey(so.session.box)
 	binary.BigEndian.PutUint64(id[:], binary.BigEndian.Uint64(id[:])^content)
 	return sorting.Mailbox{ID: id, UIDValidity: so.session.view.UIDValidity()}
 }

@@ -21,7 +21,7 @@ const (
 	MailMove    = "move"
 	MailCopy    = "copy"
 	MailExpunge = "expunge"
-	// These work on deleted messages that the store still keeps (see mailstore.Keeper).
+	// These work on deleted messages that the store still keeps (see mailstore.DeletedMail).
 	MailRestore = "restore"
 	MailPurge   = "purge" // delete them for good
 )

@@ -78,7 +78,7 @@ func (s *Service) openBackup(ctx context.Context, folder string, at time.Time) (
 	return s.OpenBackup(ctx, folder, at)
 }
 
-// MoveAccount moves a user's account to the shard of the name To, see mailstore.AccountMover. The
+// MoveAccount moves a user's account to the shard of the name To, see mailstore.Operation. The
 // error is of kind Cannot if the store has no shards.
 type MoveAccount struct {
 	User string `json:"-"`

@@ -11,8 +11,11 @@ import (
 	"github.com/starling-mail/starling/mailbox"
 )
 
-// A Backend is an account on another IMAP server, as one credential sees it. It is all that imapserver
-// knows of tracking mode; internal/proxy/upstream implements it. Any goroutine may call the methods.
+// A Backend is an account on another IMAP server, as one credential sees it. internal/proxy/upstream
+// implements it. Any goroutine may call the methods.
+//
+// It is one of two ways from imapserver to the proxy. The other is the store, which package routed passes on
+// with the credential in the context: List, Lookup, Expunge, Copy, Move, Replace, Page and Quota.
 //
 // For such an account, Page of the store is only called with FieldFlags, and Body is never called.
 // Info.Counts lacks Deleted and DeletedSize. Trackers may learn the effect of a command only after the
@@ -26,17 +29,17 @@ type Backend interface {
 
 	// BeginSelect begins one SELECT of a client, or one EXAMINE if writes is false. It sends nothing.
 	BeginSelect(writes bool) Selection
-	// Known returns a mailbox as this node knows it, without asking the server. Meanwhile the
+	// CachedMailbox returns a mailbox as this node knows it, without asking the server. Meanwhile the
 	// mailbox may have been deleted or replaced; then the command that uses it fails with kind
 	// NonExistent. The result is false if this node does not know the mailbox. writes says
 	// that a client opens the mailbox and may change messages in it.
-	Known(name string, writes bool) (Info, bool)
+	CachedMailbox(name string, writes bool) (Info, bool)
 	// TrackedID returns the ID under which the trackers know a mailbox. Clients share trackers only within
 	// one credential: for another one, the same name and UIDVALIDITY may stand for other mail.
 	TrackedID(box mailbox.ID) mailbox.ID
-	// Answer returns the server's latest answer to SELECT: PERMANENTFLAGS, and whether the mailbox is
-	// READ-ONLY for the user. permanent is nil if the answer is not known.
-	Answer(box mailbox.ID) (permanent []imap.Flag, readOnly bool)
+	// PermanentFlags returns the PERMANENTFLAGS of the server's latest response to SELECT, and whether the mailbox is
+	// READ-ONLY for the user. permanent is nil if the response is not known.
+	PermanentFlags(box mailbox.ID) (permanent []imap.Flag, readOnly bool)
 
 	// Finding changes
 
@@ -46,12 +49,12 @@ type Backend interface {
 	Poll(ctx context.Context, box mailbox.ID) (*mailbox.Change, error)
 	// IsPolled reports whether this node learns of a mailbox's changes only by polling.
 	IsPolled(ctx context.Context, box mailbox.ID) bool
-	// Look finds the latest changes of a mailbox that a session has selected. It returns a Change up
+	// PollSelected finds the latest changes of a mailbox that a session has selected. It returns a Change up
 	// to which the server's state is known, or nil if the server does not answer in time.
-	Look(ctx context.Context, box mailbox.ID) *mailbox.Change
-	// Appended waits for the Change with a message that the server has announced by EXISTS. It returns
+	PollSelected(ctx context.Context, box mailbox.ID) *mailbox.Change
+	// AwaitAppend waits for the Change with a message that the server has announced by EXISTS. It returns
 	// nil for other messages, and after an error.
-	Appended(ctx context.Context, box mailbox.ID, uid imap.UID) *mailbox.Change
+	AwaitAppend(ctx context.Context, box mailbox.ID, uid imap.UID) *mailbox.Change
 	// WatchAccount calls changed with the name of each chosen mailbox that may have changed,
 	// appeared or vanished. An empty name stands for all of them. Each existing mailbox is reported
 	// once soon after the start, so the caller misses no change.
@@ -107,9 +110,9 @@ type Backend interface {
 	// Destination returns a mailbox to which messages are to be added, without asking the server. Its ID is
 	// valid until done is called. Unless there is an error, the caller must call done.
 	Destination(ctx context.Context, name string) (info Info, done func(), err error)
-	// Close removes the messages with \Deleted if the user may do so, as the command CLOSE does (RFC 4314 §4).
+	// ExpungeOnClose removes the messages with \Deleted if the user may do so, as the command CLOSE does (RFC 4314 §4).
 	// A Change that is not nil is valid also after an error.
-	Close(ctx context.Context, box mailbox.ID) (*mailbox.Change, error)
+	ExpungeOnClose(ctx context.Context, box mailbox.ID) (*mailbox.Change, error)
 	// MayUseMaster reports whether a command may run under another login than the client's own, such
 	// as a master user's.
 	MayUseMaster() bool
@@ -136,12 +139,12 @@ type Backend interface {
 // A Selection is one SELECT or EXAMINE of a client, which the server gets once. One goroutine uses it.
 // remoteMailboxes.tryOpen (imapserver/account_remote.go) takes these steps:
 //
-//  1. Backend.Known looks for the mailbox in this node's memory.
+//  1. Backend.CachedMailbox looks for the mailbox in this node's memory.
 //  2. If the mailbox is unknown or has no mod-sequences, Find sends SELECT or EXAMINE. Without
 //     mod-sequences, Backend.Poll also lets the mailbox's watcher look for changes.
 //  3. A tracker opens the mailbox under its Backend.TrackedID, and calls Snapshot or ChangesSince. They use
 //     the answer of step 2, or send the SELECT now.
-//  4. FirstUnseen and Backend.Answer return UNSEEN, PERMANENTFLAGS and READ-ONLY from the server's answer.
+//  4. FirstUnseen and Backend.PermanentFlags return UNSEEN, PERMANENTFLAGS and READ-ONLY from the server's answer.
 //
 // The first questions about the messages go with the command (internal/proxy/upstream/opening.go and
 // mirroropening.go). For a mailbox that is new to the node, a server with QRESYNC gets:

@@ -145,9 +145,6 @@ type GroupSource struct {
 	Groups
 }
 
-// A GroupSourcer lists the databases of a store. A node without mail of its own has none.
-type GroupSourcer interface{ GroupSources() []GroupSource }
-
 // An IdentifiedDatabase is the Groups of a database that all nodes must share. An embedded store is none.
 type IdentifiedDatabase interface {
 	Identity(context.Context) (string, error)

@@ -96,19 +96,6 @@ type Snapshot struct {
 	Ended     mailbox.ModSeq
 }
 
-// A UIDAdopter lets mailboxes continue the numbering of another server, so that clients keep their
-// caches.
-type UIDAdopter interface {
-	// AdoptUIDs sets the UIDVALIDITY of a mailbox, and raises its UIDNEXT, but never lowers it. If
-	// the UIDVALIDITY changes, AdoptUIDs publishes EventUIDValidityChanged.
-	//
-	// The error is of kind Cannot if the UIDVALIDITY would change although the mailbox has had a
-	// message (UIDNEXT above 1), because clients may have seen its UIDs. The error is also of kind
-	// Cannot if validity is 0 or too high: later mailboxes of the account get higher values, so
-	// enough of them must be left.
-	AdoptUIDs(ctx context.Context, box mailbox.ID, validity uint32, uidNext imap.UID) error
-}
-
 // An Annotator keeps annotations of accounts and mailboxes (RFC 5464). A mailbox that is renamed
 // keeps its annotations. Renaming INBOX copies them to the new mailbox.
 type Annotator interface {
@@ -139,21 +126,6 @@ type PrivateSeen interface {
 
 	// Unseen returns the number of messages in a mailbox that a guest sees without \Seen.
 	Unseen(ctx context.Context, box mailbox.ID, guest mailbox.AccountID) (uint32, error)
-}
-
-// A NameLister describes some names without reading all mailboxes.
-type NameLister interface {
-	// ListName returns a part of the result of List: at least the entry with this valid name, one
-	// mailbox below it and one subscribed name below it, as far as they exist. Of the entries below
-	// the name, only the name is reliable, and that one has an ID and one is subscribed.
-	ListName(ctx context.Context, account mailbox.AccountID, name string) ([]Info, error)
-
-	// ListBelow returns a part of the result of List: at least all entries below this valid name.
-	ListBelow(ctx context.Context, account mailbox.AccountID, parent string) ([]Info, error)
-
-	// ListLevel returns a part of the result of List: at least what ListName returns for each name
-	// directly below parent, which is valid, or empty for the top level.
-	ListLevel(ctx context.Context, account mailbox.AccountID, parent string) ([]Info, error)
 }
 
 // A ModSeqRaiser lets a copied mailbox continue above the mod-sequences that clients know from another server.

@@ -54,7 +54,7 @@ type Row struct {
 	// Header has the message's header, with its blank line, if the store can read it without opening
 	// the message. If Header is empty, use Messages.Body.
 	Header []byte
-	// DeletedBy says who has deleted a kept message (see Keeper and WithActor). It is empty if this is
+	// DeletedBy says who has deleted a kept message (see DeletedMail and WithActor). It is empty if this is
 	// not known.
 	DeletedBy string
 }

@@ -11,6 +11,8 @@ import (
 // an error of kind OverQuota. There are two exceptions: mailbox.QuotaPolicy lets deliveries and the
 // trash exceed the limits, and Move and UpdateFlags may exceed them by the names of keywords that are
 // new in the mailbox.
+//
+// Shared quotas are limits for several accounts together. Only the second exception applies to them.
 type Quotas interface {
 	// Quota returns an account's limits and usage.
 	Quota(ctx context.Context, account mailbox.AccountID) (mailbox.Quota, error)
@@ -22,11 +24,7 @@ type Quotas interface {
 	// RecountQuota counts an account's usage again. It returns the recorded usage (was) and the
 	// counted usage (is). If mend is set, RecountQuota also corrects the recorded usage.
 	RecountQuota(ctx context.Context, account mailbox.AccountID, mend bool) (was, is mailbox.QuotaUsage, err error)
-}
 
-// SharedQuotas are limits for several accounts together. The usage never exceeds a limit, with one
-// exception: Move and UpdateFlags may exceed it by the names of keywords that are new in the mailbox.
-type SharedQuotas interface {
 	// SharedQuotaList returns all shared quotas, sorted by name.
 	SharedQuotaList(ctx context.Context) ([]mailbox.SharedQuota, error)
 
@@ -37,10 +35,7 @@ type SharedQuotas interface {
 
 	// RemoveSharedQuota removes a shared quota, or returns an error of kind NonExistent.
 	RemoveSharedQuota(ctx context.Context, name string) error
-}
 
-// A QuotaReader reads all quotas of an account together.
-type QuotaReader interface {
 	// AllQuotas returns the results of Quota, without Kept, and the shared quotas that apply to the
 	// account, sorted by name. It sends only one request to a database.
 	AllQuotas(ctx context.Context, account mailbox.AccountID) (own mailbox.Quota, shared []mailbox.SharedQuota, err error)

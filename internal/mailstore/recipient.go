@@ -1,8 +1,6 @@
 package mailstore
 
 import (
-	"context"
-
 	"github.com/starling-mail/starling/mailbox"
 )
 
@@ -11,10 +9,4 @@ type Recipient struct {
 	User  mailbox.User // has at least Name, Account, Password and Disabled
 	Inbox mailbox.ID   // zero: not known
 	Room  bool         // the account has room for a small message; false: not known
-}
-
-// A RecipientFinder prepares a delivery with one request to the database.
-type RecipientFinder interface {
-	// Recipient finds a user by name or alias, or returns an error of kind NonExistent.
-	Recipient(ctx context.Context, name string) (Recipient, error)
 }

@@ -9,11 +9,6 @@ import (
 	"github.com/starling-mail/starling/mailbox"
 )
 
-// A Meter counts the work of a store.
-type Meter interface {
-	Stats() Stats
-}
-
 // Stats count the work of a Store since it was opened.
 type Stats struct {
 	Commits latency.Snapshot // durations of write transactions until their outcome was known; each serves one request or more

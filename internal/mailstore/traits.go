@@ -78,8 +78,8 @@ type Receiver interface {
 	Receive(ctx context.Context, r io.Reader, limit int64) (Draft, error)
 }
 
-// A Distinguisher tells how accounts differ.
-type Distinguisher interface {
+// A TraitsProvider tells how accounts differ.
+type TraitsProvider interface {
 	// Traits returns the traits of an account. They stay the same while any user is logged in to
 	// it. Their Backend is bound to the credential, which may be nil if the caller does not use it.
 	Traits(account mailbox.AccountID, credential mailbox.Credential) Traits

@@ -7,6 +7,44 @@ import (
 	"github.com/starling-mail/starling/mailbox"
 )
 
+// Operation is the part of a store for administrators and monitoring.
+type Operation interface {
+	Inventory
+	Backuper
+
+	// Check verifies counts, structures and quotas, and that bodies and messages match. It calls
+	// report for each fault. It may run while the store serves clients.
+	Check(ctx context.Context, o CheckOptions, report func(Finding)) error
+
+	// MoveAccount moves an account to another shard (a database of the store) while it is in use, and
+	// verifies the copy. Clients notice no change, except that writers wait once, for a bounded time. An
+	// interrupted move continues when MoveAccount is called again; until then the account stays usable.
+	// The error is of kind Cannot if there is no such shard, and of kind InUse if another process has
+	// taken over the move.
+	MoveAccount(ctx context.Context, account mailbox.AccountID, to string, report func(MoveReport)) error
+
+	// ShardOf returns the name of the shard that keeps an account, or an error of kind NonExistent.
+	ShardOf(ctx context.Context, account mailbox.AccountID) (string, error)
+
+	// Erase removes the text of deleted mail from the store's files now, and not in the background.
+	// It describes what remains.
+	Erase(ctx context.Context) (remains []string, err error)
+
+	// ResumeCleanup lets a cleanup continue that has stopped itself.
+	ResumeCleanup(ctx context.Context) error
+
+	// Format returns the format of large messages. If to is not 0, it first changes the format.
+	Format(ctx context.Context, to int) (int, error)
+
+	// Stats counts the work of the store.
+	Stats() Stats
+
+	// Trouble describes a partial failure of a store that is ready, such as "mail cannot be stored:
+	// no space left on the disk". The text is empty if everything works.
+	// Trouble returns immediately.
+	Trouble() string
+}
+
 // A Finding is a fault in a store.
 type Finding struct {
 	What   string // one line that names the fault and its place
@@ -21,13 +59,6 @@ type CheckOptions struct {
 	Repair bool
 	// Deep makes Check read every body and compare its hash. Some stores always do this.
 	Deep bool
-}
-
-// A Checker verifies a store.
-type Checker interface {
-	// Check verifies counts, structures and quotas, and that bodies and messages match. It calls
-	// report for each fault. It may run while the store serves clients.
-	Check(ctx context.Context, o CheckOptions, report func(Finding)) error
 }
 
 // A Backuper backs up a store while it is in use.
@@ -89,38 +120,4 @@ type MoveReport struct {
 	Paused  time.Duration // how long writers had to wait at the end; 0 if the account was already on that shard
 	// Damaged names a message that is missing or damaged, and its fault. It is moved as it is.
 	Damaged string `json:",omitempty"`
-}
-
-// An AccountMover moves accounts between the databases of a store, the shards. Each shard keeps some
-// of the accounts.
-type AccountMover interface {
-	// MoveAccount moves an account to another shard while it is in use, and verifies the copy.
-	// Clients notice no change, except that writers wait once, for a bounded time. An interrupted
-	// move continues when MoveAccount is called again; until then the account stays usable. The
-	// error is of kind Cannot if there is no such shard, and of kind InUse if another process has
-	// taken over the move.
-	MoveAccount(ctx context.Context, account mailbox.AccountID, to string, report func(MoveReport)) error
-	// ShardOf returns the name of the shard that keeps an account, or an error of kind NonExistent.
-	ShardOf(ctx context.Context, account mailbox.AccountID) (string, error)
-}
-
-// Troubled reports partial failures of a store that is ready.
-type Troubled interface {
-	// Trouble describes the failure in a few words, such as "mail cannot be stored: no space left
-	// on the disk". The text is empty if everything works. Trouble returns immediately.
-	Trouble() string
-}
-
-// An Eraser deletes the remains of deleted mail, which otherwise happens in the background.
-type Eraser interface {
-	// Erase removes the text of deleted mail from the store's files now. It describes what remains.
-	Erase(ctx context.Context) (remains []string, err error)
-	// ResumeCleanup lets a cleanup continue that has stopped itself.
-	ResumeCleanup(ctx context.Context) error
-}
-
-// A FormatChanger may have a choice of formats for large messages.
-type FormatChanger interface {
-	// Format returns the format. If to is not 0, it first changes the format.
-	Format(ctx context.Context, to int) (int, error)
 }

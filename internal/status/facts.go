@@ -72,7 +72,7 @@ type Certificate struct {
 type StoreFacts struct {
 	Errors        map[string]string // of databases that do not work, by shard; "" for the only one
 	Identities    map[string]string // of the databases that all nodes must share, by shard; "" for the first
-	Trouble       string            // see mailstore.Troubled
+	Trouble       string            // see mailstore.Operation.Trouble
 	NoStandby     []string          // shards that wait for their synchronous standby; "" for the only one
 	LastBackup    time.Time
 	BackupDamaged bool

@@ -22,7 +22,7 @@ type Store interface {
 	Create(ctx context.Context, name string) (mailstore.Info, error)
 	Subscribe(ctx context.Context, name string) error
 
-	// See mailstore.UIDAdopter for AdoptUIDs. The error is of kind Cannot if the store does not
+	// See mailstore.Mail for AdoptUIDs. The error is of kind Cannot if the store does not
 	// support it.
 	AdoptUIDs(ctx context.Context, box mailbox.ID, validity uint32, next imap.UID) error
 

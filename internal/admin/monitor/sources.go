@@ -34,7 +34,7 @@ type Sources struct {
 	Bus       func() eventbus.Stats
 	Trackers  func() tracker.Stats
 	Store     func() mailstore.Stats
-	Trouble   func() string // the method of mailstore.Troubled
+	Trouble   func() string // the method of mailstore.Operation
 	Blobs     func() blob.Stats
 	Cluster   func() cluster.Stats
 	Upstreams func() []mailstore.UpstreamStats

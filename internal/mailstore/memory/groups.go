@@ -50,7 +50,7 @@ func (w *World) findGroup(name string) (int, bool) {
 	return slices.BinarySearchFunc(w.groups, name, func(g *group, name string) int { return strings.Compare(g.name, name) })
 }
 
-// GroupSources implements mailstore.GroupSourcer.
+// GroupSources implements mailstore.Events.
 func (s *Store) GroupSources() []mailstore.GroupSource { return []mailstore.GroupSource{{Groups: s}} }
 
 // LeaseGroup implements mailstore.Groups.

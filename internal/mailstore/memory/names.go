@@ -35,7 +35,7 @@ func (s *Store) List(ctx context.Context, id mailbox.AccountID) (list []mailstor
 	return list, nil
 }
 
-// ListName implements mailstore.NameLister. It returns as little as the SQL stores.
+// ListName implements mailstore.Mail. It returns as little as the SQL stores.
 func (s *Store) ListName(ctx context.Context, id mailbox.AccountID, name string) (list []mailstore.Info, err error) {
 	all, err := s.List(ctx, id)
 	var hasBox, hasSubscription bool // below the name
@@ -53,14 +53,14 @@ func (s *Store) ListName(ctx context.Context, id mailbox.AccountID, name string)
 	return list, err
 }
 
-// ListBelow implements mailstore.NameLister. It returns as little as the SQL stores.
+// ListBelow implements mailstore.Mail. It returns as little as the SQL stores.
 func (s *Store) ListBelow(ctx context.Context, id mailbox.AccountID, parent string) ([]mailstore.Info, error) {
 	all, err := s.List(ctx, id)
 	isElsewhere := func(b mailstore.Info) bool { return !strings.HasPrefix(b.Name, parent+mailbox.Delimiter) }
 	return slices.DeleteFunc(all, isElsewhere), err
 }
 
-// ListLevel implements mailstore.NameLister.
+// ListLevel implements mailstore.Mail.
 func (s *Store) ListLevel(ctx context.Context, id mailbox.AccountID, parent string) ([]mailstore.Info, error) {
 	if parent == "" {
 		return s.List(ctx, id)

@@ -84,7 +84,7 @@ func (s *Store) Quota(ctx context.Context, id mailbox.AccountID) (q mailbox.Quot
 	return q, err
 }
 
-// AllQuotas implements mailstore.QuotaReader.
+// AllQuotas implements mailstore.Quotas.
 func (s *Store) AllQuotas(ctx context.Context, id mailbox.AccountID) (own mailbox.Quota, shared []mailbox.SharedQuota, err error) {
 	if own, err = s.Quota(ctx, id); err == nil {
 		shared, err = s.SharedQuotasOf(ctx, id)

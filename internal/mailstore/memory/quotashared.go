@@ -75,7 +75,7 @@ func (w *World) sharedQuota(name string) mailbox.SharedQuota {
 	return out
 }
 
-// SharedQuotaList implements mailstore.SharedQuotas.
+// SharedQuotaList implements mailstore.Quotas.
 func (s *Store) SharedQuotaList(ctx context.Context) (list []mailbox.SharedQuota, err error) {
 	err = s.read(ctx, "SharedQuotaList", func(w *World) error {
 		for _, name := range slices.Sorted(maps.Keys(w.shared)) {
@@ -104,7 +104,7 @@ func (s *Store) SharedQuotasOf(ctx context.Context, id mailbox.AccountID) (list 
 	return list, err
 }
 
-// SetSharedQuota implements mailstore.SharedQuotas.
+// SetSharedQuota implements mailstore.Quotas.
 func (s *Store) SetSharedQuota(ctx context.Context, name string, c mailbox.SharedQuotaChange) error {
 	if err := mailbox.CheckSharedQuota(name); err != nil {
 		return err
@@ -145,7 +145,7 @@ func (s *Store) SetSharedQuota(ctx context.Context, name string, c mailbox.Share
 	})
 }
 
-// RemoveSharedQuota implements mailstore.SharedQuotas.
+// RemoveSharedQuota implements mailstore.Quotas.
 func (s *Store) RemoveSharedQuota(ctx context.Context, name string) error {
 	return s.write(ctx, "RemoveSharedQuota", func(t *tx) error {
 		if t.w.shared[name] == nil {

@@ -80,7 +80,7 @@ func (s *Store) ClaimRecent(ctx context.Context, id mailbox.ID, upTo imap.UID) (
 	return result(first, err)
 }
 
-// AdoptUIDs implements mailstore.UIDAdopter.
+// AdoptUIDs implements mailstore.Mail.
 func (s *Store) AdoptUIDs(ctx context.Context, id mailbox.ID, validity uint32, next imap.UID) error {
 	const op = "AdoptUIDs"
 	if err := semantics.CheckAdopted(op, validity); err != nil {

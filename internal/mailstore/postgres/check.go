@@ -32,7 +32,7 @@ type checker struct {
 	lines  map[mailbox.ID]uint64         // the Line of this ModSeq
 }
 
-// Check implements mailstore.Checker. It uses one connection, and reads each mailbox and each
+// Check implements mailstore.Operation. It uses one connection, and reads each mailbox and each
 // account in one snapshot. So it may run while all nodes serve clients. Before it repairs a row, it
 // locks the row and checks it again.
 //

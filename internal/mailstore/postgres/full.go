@@ -11,7 +11,7 @@ type fullDisks struct {
 	blobs    atomic.Bool // the shared directory
 }
 
-// Trouble implements mailstore.Troubled.
+// Trouble implements mailstore.Operation.
 func (s *Store) Trouble() string {
 	switch {
 	case s.full.database.Load():

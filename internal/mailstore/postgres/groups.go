@@ -21,7 +21,7 @@ const leaseQuery = `UPDATE feed_groups
 	WHERE name = $1 AND NOT paused AND (holder = '' OR holder = $2 OR until <= clock_timestamp())
 	RETURNING fence, cursor, rebuild, EXISTS (SELECT FROM dead_letters WHERE feed_group = $1 AND due)`
 
-// GroupSources implements mailstore.GroupSourcer.
+// GroupSources implements mailstore.Events.
 func (s *Store) GroupSources() []mailstore.GroupSource { return []mailstore.GroupSource{{Groups: s}} }
 
 // LeaseGroup implements mailstore.Groups.

@@ -15,7 +15,7 @@ import (
 // keptUsage adds up kept messages. A WHERE clause may follow.
 const keptUsage = `SELECT coalesce(sum(size), 0)::bigint, coalesce(sum(messages), 0)::bigint FROM kept`
 
-// KeptPage implements mailstore.Keeper.
+// KeptPage implements mailstore.DeletedMail.
 func (s *Store) KeptPage(
 	ctx context.Context, id mailbox.ID, uids imap.UIDSet, fields mailstore.Fields, limit int, p *mailstore.Page,
 ) error {
@@ -40,12 +40,12 @@ func ofKept(query string) string {
 	).Replace(query)
 }
 
-// KeptBody implements mailstore.Keeper.
+// KeptBody implements mailstore.DeletedMail.
 func (s *Store) KeptBody(ctx context.Context, id mailbox.ID, uid imap.UID) (mailstore.Body, error) {
 	return s.body(ctx, ofKept(bodyQuery), id, uid)
 }
 
-// RestoreKept implements mailstore.Keeper.
+// RestoreKept implements mailstore.DeletedMail.
 func (s *Store) RestoreKept(ctx context.Context, id, to mailbox.ID, uids imap.UIDSet) (mailstore.Copied, error) {
 	const op = "restore messages"
 	r := &request{op: op, boxes: []mailbox.ID{to}, charges: true, reads: true}
@@ -70,7 +70,7 @@ func (s *Store) RestoreKept(ctx context.Context, id, to mailbox.ID, uids imap.UI
 	})
 }
 
-// DeleteKept implements mailstore.Keeper.
+// DeleteKept implements mailstore.DeletedMail.
 func (s *Store) DeleteKept(ctx context.Context, id mailbox.ID, uids imap.UIDSet) (int, error) {
 	const op = "delete messages for good"
 	return result(ctx, s, &request{op: op}, func(t *tx) (int, error) {

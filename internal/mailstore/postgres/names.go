@@ -19,7 +19,7 @@ func (s *Store) List(ctx context.Context, account mailbox.AccountID) ([]mailstor
 // inAccount is the condition for the rows of the account with the ID $1.
 const inAccount = ` WHERE account = (SELECT account FROM accounts WHERE id = $1)`
 
-// ListName implements mailstore.NameLister. The names below "a" are between "a/" and "a0".
+// ListName implements mailstore.Mail. The names below "a" are between "a/" and "a0".
 func (s *Store) ListName(ctx context.Context, account mailbox.AccountID, name string) ([]mailstore.Info, error) {
 	const firstBelow = inAccount + ` AND name > $2 || '/' AND name < $2 || '0' ORDER BY name LIMIT 1`
 	const boxes = boxQuery + `WHERE a.id = $1
@@ -29,14 +29,14 @@ func (s *Store) ListName(ctx context.Context, account mailbox.AccountID, name st
 	return s.list(ctx, account, boxes, subscriptions, name)
 }
 
-// ListBelow implements mailstore.NameLister.
+// ListBelow implements mailstore.Mail.
 func (s *Store) ListBelow(ctx context.Context, account mailbox.AccountID, parent string) ([]mailstore.Info, error) {
 	const boxes = boxQuery + `WHERE a.id = $1 AND m.name > $2 || '/' AND m.name < $2 || '0' ORDER BY m.name`
 	const subscriptions = `SELECT name FROM subscriptions` + inAccount + ` AND name > $2 || '/' AND name < $2 || '0'`
 	return s.list(ctx, account, boxes, subscriptions, parent)
 }
 
-// ListLevel implements mailstore.NameLister.
+// ListLevel implements mailstore.Mail.
 func (s *Store) ListLevel(ctx context.Context, account mailbox.AccountID, parent string) ([]mailstore.Info, error) {
 	level := func(table string) string {
 		return records.LevelQuery(table, "(SELECT account FROM accounts WHERE id = $1)", "$2::text", "strpos")

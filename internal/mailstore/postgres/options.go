@@ -85,7 +85,7 @@ type Options struct {
 	GroupRetention   time.Duration // how long at most the feed keeps events that a durable group has not handled; default 30 days
 	ExpungeRetention time.Duration // how long the expunge log reaches back; default 90 days
 	RemovedRetention time.Duration // how long the accounts of removed users are kept; 0: they are deleted immediately
-	DeletedRetention time.Duration // how long deleted messages are kept (see mailstore.Keeper); 0: they are deleted for good immediately
+	DeletedRetention time.Duration // how long deleted messages are kept (see mailstore.DeletedMail); 0: they are deleted for good immediately
 	BodyGrace        time.Duration // how long a blob is kept after its last message has gone; default 10 minutes
 	OrphanAge        time.Duration // age at which blobs that never had a message are deleted; default 48 hours
 	MaintainEvery    time.Duration // default 1 minute

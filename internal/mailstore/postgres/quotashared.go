@@ -89,7 +89,7 @@ func limitsOf(c [3]*int64) *mailbox.QuotaLimits {
 	return &mailbox.QuotaLimits{Storage: *c[0], Messages: *c[1], Mailboxes: *c[2]}
 }
 
-// SharedQuotaList implements mailstore.SharedQuotas.
+// SharedQuotaList implements mailstore.Quotas.
 func (s *Store) SharedQuotaList(ctx context.Context) (list []mailbox.SharedQuota, err error) {
 	// These users have the quota although it is not that of their domain.
 	const addedUsers = `SELECT q.name, n.name
@@ -119,7 +119,7 @@ func (s *Store) SharedQuotasOf(ctx context.Context, account mailbox.AccountID) (
 	return list, err
 }
 
-// AllQuotas implements mailstore.QuotaReader.
+// AllQuotas implements mailstore.Quotas.
 func (s *Store) AllQuotas(
 	ctx context.Context, account mailbox.AccountID,
 ) (own mailbox.Quota, shared []mailbox.SharedQuota, err error) {
@@ -135,7 +135,7 @@ func (s *Store) SharedQuotasNamed(ctx context.Context, names []string) (list []m
 	return list, err
 }
 
-// SetSharedQuota implements mailstore.SharedQuotas. It also takes back the unused parts of shared
+// SetSharedQuota implements mailstore.Quotas. It also takes back the unused parts of shared
 // limits from all accounts to which the quota applies.
 func (s *Store) SetSharedQuota(ctx context.Context, name string, c mailbox.SharedQuotaChange) error {
 	const op = "set quota"
@@ -227,7 +227,7 @@ func (t *tx) beginQuotaChange(name string) {
 		ORDER BY a.account FOR UPDATE OF a`, name)
 }
 
-// RemoveSharedQuota implements mailstore.SharedQuotas.
+// RemoveSharedQuota implements mailstore.Quotas.
 func (s *Store) RemoveSharedQuota(ctx context.Context, name string) error {
 	const op = "remove quota"
 	return s.write(ctx, &request{op: op, run: func(t *tx) error {

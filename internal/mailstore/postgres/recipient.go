@@ -16,7 +16,7 @@ const recipientQuery = boxColumns + `, u.name, u.password, u.disabled, coalesce(
 		(VALUES (1, 1, $1::bigint, $2::bigint, $3::bigint)) AS c(storage, messages, terms, calm_storage, calm_messages)
 	WHERE u.name = (SELECT username FROM names WHERE name = $4) AND m.name = 'INBOX'`
 
-// Recipient implements mailstore.RecipientFinder. It remembers the row of INBOX, so that the
+// Recipient implements mailstore.Accounts. It remembers the row of INBOX, so that the
 // delivery takes only one further round trip (a guess, see tx). The error is of kind Corrupt if
 // lost rows may hide the user.
 func (s *Store) Recipient(ctx context.Context, name string) (to mailstore.Recipient, err error) {

@@ -334,7 +334,7 @@ func (s *Store) Ready(ctx context.Context) error {
 	return nil
 }
 
-// Stats implements mailstore.Meter.
+// Stats implements mailstore.Operation.
 func (s *Store) Stats() mailstore.Stats {
 	out := s.tally.Stats()
 	p := s.pool.Stat()

@@ -159,7 +159,7 @@ func lockMailbox(t Tx, op string, id mailbox.ID) (a Account, b mailstore.Info, e
 	return a, b, err
 }
 
-// AdoptUIDs implements mailstore.UIDAdopter.
+// AdoptUIDs implements mailstore.Mail.
 func (s *Store) AdoptUIDs(ctx context.Context, id mailbox.ID, validity uint32, next imap.UID) error {
 	const op = "adopt UIDs"
 	if err := semantics.CheckAdopted(op, validity); err != nil {
@@ -284,7 +284,7 @@ func AddSubscriptions(list []mailstore.Info, account mailbox.AccountID, names []
 	return list
 }
 
-// KeptMailboxes implements mailstore.Keeper.
+// KeptMailboxes implements mailstore.DeletedMail.
 func (s *Store) KeptMailboxes(ctx context.Context, account mailbox.AccountID) (list []mailstore.Info, err error) {
 	const op = "list deleted messages"
 	const query = `SELECT k.id, coalesce(m.name, k.name, '') AS name, k.messages, k.size, k.deleted

@@ -17,7 +17,7 @@ import (
 // backend user only while the user is logged in on this node.
 const UpstreamSource = "upstream"
 
-// GroupSources implements mailstore.GroupSourcer. It returns the sources of the local store and, if
+// GroupSources implements mailstore.Events. It returns the sources of the local store and, if
 // SetRecorder was called, UpstreamSource.
 func (s *Store) GroupSources() []mailstore.GroupSource {
 	list := s.Served.GroupSources()

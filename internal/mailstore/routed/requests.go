@@ -16,7 +16,7 @@ func (s *Store) List(ctx context.Context, account mailbox.AccountID) ([]mailstor
 	return s.of(account).List(ctx, account)
 }
 
-// ListName implements mailstore.NameLister.
+// ListName implements mailstore.Mail.
 func (s *Store) ListName(ctx context.Context, account mailbox.AccountID, name string) ([]mailstore.Info, error) {
 	if s.upstream.HasAccount(account) {
 		return s.upstream.List(ctx, account)
@@ -24,7 +24,7 @@ func (s *Store) ListName(ctx context.Context, account mailbox.AccountID, name st
 	return s.Served.ListName(ctx, account, name)
 }
 
-// ListBelow implements mailstore.NameLister.
+// ListBelow implements mailstore.Mail.
 func (s *Store) ListBelow(ctx context.Context, account mailbox.AccountID, parent string) ([]mailstore.Info, error) {
 	if s.upstream.HasAccount(account) {
 		return s.upstream.List(ctx, account)
@@ -32,7 +32,7 @@ func (s *Store) ListBelow(ctx context.Context, account mailbox.AccountID, parent
 	return s.Served.ListBelow(ctx, account, parent)
 }
 
-// ListLevel implements mailstore.NameLister.
+// ListLevel implements mailstore.Mail.
 func (s *Store) ListLevel(ctx context.Context, account mailbox.AccountID, parent string) ([]mailstore.Info, error) {
 	if s.upstream.HasAccount(account) {
 		return s.upstream.List(ctx, account)

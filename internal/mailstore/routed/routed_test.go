@@ -80,11 +80,11 @@ func TestEachRequestHasItsStore(t *testing.T) {
 	}
 	there, here := mailbox.NewAccountID(), mailbox.NewAccountID()
 	s := routed.New(mailstore.Empty{}, &far{Store: away, ids: [][16]byte{there}})
-	onlyLocal := []string{"Body", "SetQuota", "RecountQuota"} // a client's commands go to its backend instead
+	onlyLocal := []string{"Body", "SetQuota", "RecountQuota", "AllQuotas"} // a client's commands go to its backend instead
 	calls := 0
 	for _, part := range []reflect.Type{reflect.TypeFor[mailstore.Mailboxes](), reflect.TypeFor[mailstore.Messages](), reflect.TypeFor[mailstore.Quotas]()} {
 		for m := range part.Methods() {
-			if m.Type.In(1) != reflect.TypeFor[mailbox.AccountID]() && m.Type.In(1) != reflect.TypeFor[mailbox.ID]() {
+			if m.Type.NumIn() < 2 || m.Type.In(1) != reflect.TypeFor[mailbox.AccountID]() && m.Type.In(1) != reflect.TypeFor[mailbox.ID]() {
 				continue
 			}
 			if slices.Contains(onlyLocal, m.Name) {

@@ -17,7 +17,7 @@ import (
 // which also verifies the passwords of the users and publishes the changes of their mailboxes.
 type Upstream interface {
 	holder
-	mailstore.Distinguisher
+	mailstore.TraitsProvider
 	mailstore.Logins
 	mailstore.Watched
 
@@ -86,7 +86,7 @@ func (s *Store) at(box mailbox.ID) holder {
 	return s.Served
 }
 
-// Traits implements mailstore.Distinguisher.
+// Traits implements mailstore.TraitsProvider.
 func (s *Store) Traits(account mailbox.AccountID, credential mailbox.Credential) mailstore.Traits {
 	if !s.upstream.HasAccount(account) {
 		return s.Served.Traits(account, credential)

@@ -9,7 +9,7 @@ import (
 )
 
 // Keep divides the expunged messages of a mailbox with these special uses into those that are kept
-// for a while (see mailstore.Keeper), and drafts. Mail programs delete the previous version of a
+// for a while (see mailstore.DeletedMail), and drafts. Mail programs delete the previous version of a
 // draft each time they save it, so old drafts would fill the disk.
 func Keep(use []imap.MailboxAttr, list []Message) (kept, drafts []Message) {
 	isDraft := func(m Message) bool { return m.Flags.System&mailbox.Draft != 0 }

@@ -11,7 +11,7 @@ import (
 	"github.com/starling-mail/starling/mailbox"
 )
 
-// Check implements mailstore.Checker. It checks each shard, and then whether the directory agrees
+// Check implements mailstore.Operation. It checks each shard, and then whether the directory agrees
 // with the shards. All shards must be available.
 func (s *Store) Check(ctx context.Context, o mailstore.CheckOptions, report func(mailstore.Finding)) error {
 	for _, sh := range s.shards {

@@ -9,7 +9,7 @@ import (
 	"github.com/starling-mail/starling/mailbox"
 )
 
-// GroupSources implements mailstore.GroupSourcer: each shard is a source.
+// GroupSources implements mailstore.Events: each shard is a source.
 //
 // Each event is in the feed of one shard. After a move of an account, its new events are in the
 // feed of its new shard. A group may handle them before the last events of the old shard.

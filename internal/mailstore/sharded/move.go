@@ -22,7 +22,7 @@ const (
 	moveAttempts = 3
 )
 
-// ShardOf implements mailstore.AccountMover.
+// ShardOf implements mailstore.Operation.
 func (s *Store) ShardOf(ctx context.Context, account mailbox.AccountID) (string, error) {
 	sh, err := s.locate(ctx, "find shard", account)
 	if err != nil {
@@ -31,7 +31,7 @@ func (s *Store) ShardOf(ctx context.Context, account mailbox.AccountID) (string,
 	return sh.Name, nil
 }
 
-// MoveAccount implements mailstore.AccountMover. Writers wait for at most MovePause.
+// MoveAccount implements mailstore.Operation. Writers wait for at most MovePause.
 //
 // The point of no return is the commit by which the account leaves its old database. The new
 // database then has all data, but hides it. Before this commit the account is on the old shard for

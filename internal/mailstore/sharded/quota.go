@@ -13,7 +13,7 @@ import (
 
 const opShare = "share quota"
 
-// SharedQuotaList implements mailstore.SharedQuotas. It needs all shards.
+// SharedQuotaList implements mailstore.Quotas. It needs all shards.
 func (s *Store) SharedQuotaList(ctx context.Context) (list []mailbox.SharedQuota, err error) {
 	err = s.each("list shared quotas", func(store *postgres.Store) error {
 		part, err := store.SharedQuotaList(ctx)
@@ -44,7 +44,7 @@ func (s *Store) SharedQuotasOf(ctx context.Context, account mailbox.AccountID) (
 	return list, err
 }
 
-// AllQuotas implements mailstore.QuotaReader.
+// AllQuotas implements mailstore.Quotas.
 func (s *Store) AllQuotas(
 	ctx context.Context, account mailbox.AccountID,
 ) (own mailbox.Quota, shared []mailbox.SharedQuota, err error) {
@@ -72,7 +72,7 @@ func addShared(list, part []mailbox.SharedQuota) []mailbox.SharedQuota {
 	return list
 }
 
-// SetSharedQuota implements mailstore.SharedQuotas. It needs all shards, and can be repeated after
+// SetSharedQuota implements mailstore.Quotas. It needs all shards, and can be repeated after
 // an error.
 func (s *Store) SetSharedQuota(ctx context.Context, name string, c mailbox.SharedQuotaChange) error {
 	apply := func(c mailbox.SharedQuotaChange) func(*postgres.Store) error {
@@ -98,7 +98,7 @@ func (s *Store) SetSharedQuota(ctx context.Context, name string, c mailbox.Share
 	return nil
 }
 
-// RemoveSharedQuota implements mailstore.SharedQuotas. It needs all shards, and can be repeated
+// RemoveSharedQuota implements mailstore.Quotas. It needs all shards, and can be repeated
 // after an error.
 func (s *Store) RemoveSharedQuota(ctx context.Context, name string) error {
 	found := false

@@ -64,7 +64,7 @@ func (s *Store) List(ctx context.Context, account mailbox.AccountID) ([]mailstor
 	return list, err
 }
 
-// ListName implements mailstore.NameLister.
+// ListName implements mailstore.Mail.
 func (s *Store) ListName(ctx context.Context, account mailbox.AccountID, name string) ([]mailstore.Info, error) {
 	list, err := fromAccount(ctx, s, "list mailboxes", account, func(p *postgres.Store) ([]mailstore.Info, error) {
 		return p.ListName(ctx, account, name)
@@ -73,7 +73,7 @@ func (s *Store) ListName(ctx context.Context, account mailbox.AccountID, name st
 	return list, err
 }
 
-// ListBelow implements mailstore.NameLister.
+// ListBelow implements mailstore.Mail.
 func (s *Store) ListBelow(ctx context.Context, account mailbox.AccountID, parent string) ([]mailstore.Info, error) {
 	list, err := fromAccount(ctx, s, "list mailboxes", account, func(p *postgres.Store) ([]mailstore.Info, error) {
 		return p.ListBelow(ctx, account, parent)
@@ -82,7 +82,7 @@ func (s *Store) ListBelow(ctx context.Context, account mailbox.AccountID, parent
 	return list, err
 }
 
-// ListLevel implements mailstore.NameLister.
+// ListLevel implements mailstore.Mail.
 func (s *Store) ListLevel(ctx context.Context, account mailbox.AccountID, parent string) ([]mailstore.Info, error) {
 	list, err := fromAccount(ctx, s, "list mailboxes", account, func(p *postgres.Store) ([]mailstore.Info, error) {
 		return p.ListLevel(ctx, account, parent)

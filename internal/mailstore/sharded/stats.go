@@ -5,7 +5,7 @@ import (
 	"github.com/starling-mail/starling/internal/mailstore/blob"
 )
 
-// Trouble implements mailstore.Troubled. It returns the trouble of one shard.
+// Trouble implements mailstore.Operation. It returns the trouble of one shard.
 func (s *Store) Trouble() string {
 	for _, store := range s.reached() {
 		if t := store.Trouble(); t != "" {
@@ -23,7 +23,7 @@ func (s *Store) MissingStandbys() (shards []string) {
 	return shards
 }
 
-// Stats implements mailstore.Meter. It returns the sums over all shards.
+// Stats implements mailstore.Operation. It returns the sums over all shards.
 func (s *Store) Stats() (sum mailstore.Stats) {
 	for _, store := range s.reached() {
 		one := store.Stats()

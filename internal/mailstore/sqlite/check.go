@@ -21,7 +21,7 @@ type checker struct {
 
 const opCheck = "check store"
 
-// Check implements mailstore.Checker. It always reads every body. The store may be in use
+// Check implements mailstore.Operation. It always reads every body. The store may be in use
 // meanwhile: each mailbox is checked in one snapshot. Before a repair, the mailbox is checked again
 // while other changes of it wait.
 //

@@ -52,7 +52,7 @@ func (s *Store) findGroup(c *sqlite3.Conn, name string) (g group, err error) {
 	return g, err
 }
 
-// GroupSources implements mailstore.GroupSourcer.
+// GroupSources implements mailstore.Events.
 func (s *Store) GroupSources() []mailstore.GroupSource { return []mailstore.GroupSource{{Groups: s}} }
 
 // LeaseGroup implements mailstore.Groups.

@@ -41,7 +41,7 @@ func findKept(c *sqlite3.Conn, op string, id mailbox.ID) (k keptBox, err error) 
 	return k, err
 }
 
-// KeptPage implements mailstore.Keeper.
+// KeptPage implements mailstore.DeletedMail.
 func (s *Store) KeptPage(
 	ctx context.Context, id mailbox.ID, uids imap.UIDSet, fields mailstore.Fields, limit int, p *mailstore.Page,
 ) error {
@@ -59,12 +59,12 @@ func (s *Store) KeptPage(
 	return err
 }
 
-// KeptBody implements mailstore.Keeper.
+// KeptBody implements mailstore.DeletedMail.
 func (s *Store) KeptBody(ctx context.Context, id mailbox.ID, uid imap.UID) (mailstore.Body, error) {
 	return s.body(ctx, keptBodyQuery, id, uid)
 }
 
-// RestoreKept implements mailstore.Keeper.
+// RestoreKept implements mailstore.DeletedMail.
 func (s *Store) RestoreKept(ctx context.Context, id, to mailbox.ID, uids imap.UIDSet) (mailstore.Copied, error) {
 	const op = "restore messages"
 	return writeOne(ctx, s, op, func(t *tx) (out mailstore.Copied, err error) {
@@ -98,7 +98,7 @@ func (s *Store) RestoreKept(ctx context.Context, id, to mailbox.ID, uids imap.UI
 	})
 }
 
-// DeleteKept implements mailstore.Keeper.
+// DeleteKept implements mailstore.DeletedMail.
 func (s *Store) DeleteKept(ctx context.Context, id mailbox.ID, uids imap.UIDSet) (int, error) {
 	const op = "delete messages for good"
 	deleted, err := writeOne(ctx, s, op, func(t *tx) (int, error) {

@@ -18,7 +18,7 @@ func (s *Store) List(ctx context.Context, account mailbox.AccountID) ([]mailstor
 	return s.list(ctx, account, boxQuery+`WHERE m.account = ?1 ORDER BY m.name`, subscriptions)
 }
 
-// ListName implements mailstore.NameLister. The names below "a" are between "a/" and "a0".
+// ListName implements mailstore.Mail. The names below "a" are between "a/" and "a0".
 func (s *Store) ListName(ctx context.Context, account mailbox.AccountID, name string) ([]mailstore.Info, error) {
 	const firstBelow = ` WHERE account = ?1 AND name > ?2 || '/' AND name < ?2 || '0' ORDER BY name LIMIT 1`
 	const boxes = boxQuery + `WHERE m.account = ?1 AND m.name IN (?2, (SELECT name FROM mailboxes` + firstBelow + `))
@@ -28,7 +28,7 @@ func (s *Store) ListName(ctx context.Context, account mailbox.AccountID, name st
 	return s.list(ctx, account, boxes, subscriptions, name)
 }
 
-// ListBelow implements mailstore.NameLister.
+// ListBelow implements mailstore.Mail.
 func (s *Store) ListBelow(ctx context.Context, account mailbox.AccountID, parent string) ([]mailstore.Info, error) {
 	const boxes = boxQuery + `WHERE m.account = ?1 AND m.name > ?2 || '/' AND m.name < ?2 || '0' ORDER BY m.name`
 	const subscriptions = `SELECT name FROM subscriptions WHERE account = ?1 AND name > ?2 || '/' AND name < ?2 || '0'`
@@ -43,7 +43,7 @@ var (
 
 func levelOf(table string) string { return records.LevelQuery(table, "?1", "?2", "instr") }
 
-// ListLevel implements mailstore.NameLister.
+// ListLevel implements mailstore.Mail.
 func (s *Store) ListLevel(ctx context.Context, account mailbox.AccountID, parent string) ([]mailstore.Info, error) {
 	return s.list(ctx, account, levelBoxes, levelSubscriptions, records.LevelPrefix(parent))
 }
@@ -169,7 +169,7 @@ func (s *Store) ClaimRecent(ctx context.Context, id mailbox.ID, upTo imap.UID) (
 	return b.RecentFrom, nil
 }
 
-// AdoptUIDs implements mailstore.UIDAdopter.
+// AdoptUIDs implements mailstore.Mail.
 func (s *Store) AdoptUIDs(ctx context.Context, id mailbox.ID, validity uint32, next imap.UID) error {
 	err := s.shared.AdoptUIDs(context.WithoutCancel(ctx), id, validity, next)
 	s.lookups.clear() // a new UIDNEXT has no event

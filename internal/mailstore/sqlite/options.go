@@ -65,7 +65,7 @@ type Options struct {
 	// RemovedRetention is how long the accounts of removed users are kept; 0: they are deleted at
 	// once.
 	RemovedRetention time.Duration
-	// DeletedRetention is how long deleted messages are kept (see mailstore.Keeper); 0: they are
+	// DeletedRetention is how long deleted messages are kept (see mailstore.DeletedMail); 0: they are
 	// deleted for good at once. An account keeps at most as many bytes as its storage limit allows.
 	// On a full disk, the oldest kept messages are deleted.
 	DeletedRetention time.Duration

@@ -51,7 +51,7 @@ func fitsShared(c *sqlite3.Conn, op string, acct int64, add mailbox.QuotaUsage) 
 	return list, nil
 }
 
-// SharedQuotaList implements mailstore.SharedQuotas.
+// SharedQuotaList implements mailstore.Quotas.
 func (s *Store) SharedQuotaList(ctx context.Context) (list []mailbox.SharedQuota, err error) {
 	const addedUsers = `SELECT u.name FROM quota_members m JOIN users u ON u.account = m.account
 		WHERE m.name = ? AND NOT m.domain
@@ -72,7 +72,7 @@ func (s *Store) SharedQuotaList(ctx context.Context) (list []mailbox.SharedQuota
 	return list, err
 }
 
-// AllQuotas implements mailstore.QuotaReader.
+// AllQuotas implements mailstore.Quotas.
 func (s *Store) AllQuotas(ctx context.Context, account mailbox.AccountID) (own mailbox.Quota, shared []mailbox.SharedQuota, err error) {
 	const op = "read quota"
 	err = s.read(ctx, op, func(c *sqlite3.Conn) (err error) {
@@ -92,7 +92,7 @@ func (s *Store) AllQuotas(ctx context.Context, account mailbox.AccountID) (own m
 	return own, shared, err
 }
 
-// SetSharedQuota implements mailstore.SharedQuotas.
+// SetSharedQuota implements mailstore.Quotas.
 func (s *Store) SetSharedQuota(ctx context.Context, name string, c mailbox.SharedQuotaChange) error {
 	const op = "set quota"
 	if err := mailbox.CheckSharedQuota(name); err != nil {
@@ -129,7 +129,7 @@ func (t *tx) changeMembers(op, name string, c mailbox.SharedQuotaChange) error {
 	return nil
 }
 
-// RemoveSharedQuota implements mailstore.SharedQuotas.
+// RemoveSharedQuota implements mailstore.Quotas.
 func (s *Store) RemoveSharedQuota(ctx context.Context, name string) error {
 	const op = "remove quota"
 	return s.write(ctx, op, func(t *tx) error {

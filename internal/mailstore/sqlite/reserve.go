@@ -195,7 +195,7 @@ func (f *guardedBlobs) Put(ctx context.Context, id blob.ID, r io.Reader) (int64,
 	return n, err
 }
 
-// Trouble implements mailstore.Troubled.
+// Trouble implements mailstore.Operation.
 func (s *Store) Trouble() string {
 	if s.reserve.exhausted() {
 		return "mail cannot be stored: no space left on the disk"

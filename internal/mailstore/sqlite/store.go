@@ -294,7 +294,7 @@ func (s *Store) Ready(context.Context) error {
 	return nil
 }
 
-// Stats implements mailstore.Meter. The Pool describes the connections for reading.
+// Stats implements mailstore.Operation. The Pool describes the connections for reading.
 func (s *Store) Stats() mailstore.Stats {
 	out := s.tally.Stats()
 	out.Waiting, out.Pool = len(s.writer.queue), s.readers.stats()
@@ -359,7 +359,7 @@ func lock(dir string) (*filelock.File, error) {
 	return filelock.Open(filepath.Join(dir, lockName), inUse)
 }
 
-// Recipient implements mailstore.RecipientFinder. Further requests cost little here, so it finds only the user.
+// Recipient implements mailstore.Accounts. Further requests cost little here, so it finds only the user.
 func (s *Store) Recipient(ctx context.Context, name string) (mailstore.Recipient, error) {
 	user, err := s.User(ctx, name)
 	return mailstore.Recipient{User: user}, err

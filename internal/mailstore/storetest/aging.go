@@ -103,7 +103,7 @@ func testUnusedKeywords(f *fixture) {
 	has("MOVE", "s", "copied", "moved")
 }
 
-// testListName checks mailstore.NameLister.
+// testListName checks ListName, ListBelow and ListLevel.
 func testListName(f *fixture) {
 	if !f.gives(OwnMailboxes) {
 		f.Skip("the store lists only whole accounts")

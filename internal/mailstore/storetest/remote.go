@@ -156,7 +156,7 @@ func (f *fixture) watch(i mailstore.Info) {
 	w := &watched{owner: i.Account, remote: remote, stop: f.store.Watch(remote.TrackedID(i.ID)), read: f.told.count()}
 	f.watched[i.ID] = w
 	f.Cleanup(func() { f.unwatch(i.ID) })
-	f.eventually(func() bool { return w.remote.Look(f.ctx, i.ID) != nil })
+	f.eventually(func() bool { return w.remote.PollSelected(f.ctx, i.ID) != nil })
 	s := f.snapshot(i.ID)
 	w.model = model{name: i.Name, modseq: s.ModSeq, counts: s.Counts, flags: make(map[imap.UID]mailbox.Flags)}
 	for _, r := range f.rows(i.ID, mailstore.FieldFlags) {
@@ -217,7 +217,7 @@ func (f *fixture) effect(box mailbox.ID, c *mailbox.Change) *mailbox.Change {
 // catchUp applies the published Changes up to the server's current state.
 func (f *fixture) catchUp(box mailbox.ID, w *watched) {
 	f.Helper()
-	now := w.remote.Look(f.ctx, box)
+	now := w.remote.PollSelected(f.ctx, box)
 	if now == nil {
 		f.Fatalf("the server has not answered for %q", w.name)
 	}

@@ -72,9 +72,9 @@ func (s *Store) announceAdded(b *box, uids imap.UIDSet, expected bool) {
 	}
 }
 
-// Appended waits until the mailbox's watcher has found a message whose command the server has answered
+// AwaitAppend waits until the mailbox's watcher has found a message whose command the server has answered
 // with EXISTS. It returns nil for other messages, and after an error.
-func (r remote) Appended(ctx context.Context, id mailbox.ID, uid imap.UID) *mailbox.Change {
+func (r remote) AwaitAppend(ctx context.Context, id mailbox.ID, uid imap.UID) *mailbox.Change {
 	b, err := r.store.box(r.context(ctx), id, "read changes")
 	if err != nil {
 		return nil

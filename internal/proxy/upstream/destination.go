@@ -29,7 +29,7 @@ func (r remote) Destination(ctx context.Context, name string) (info mailstore.In
 	if err != nil {
 		return info, nil, err
 	}
-	if known, ok := r.Known(name, false); ok {
+	if known, ok := r.CachedMailbox(name, false); ok {
 		return known, func() {}, nil
 	}
 	if isBelowInbox(name) && sess.inboxNames.Load() == nil {

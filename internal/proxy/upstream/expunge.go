@@ -100,9 +100,9 @@ func expungedBy(c *mailbox.Change) imap.UIDSet {
 	return c.Expunged
 }
 
-// Close removes the messages with \Deleted for a client's CLOSE. The server decides whether the user may
+// ExpungeOnClose removes the messages with \Deleted for a client's CLOSE. The server decides whether the user may
 // do so: otherwise CLOSE succeeds, and removes nothing (RFC 4314 §4).
-func (r remote) Close(ctx context.Context, id mailbox.ID) (*mailbox.Change, error) {
+func (r remote) ExpungeOnClose(ctx context.Context, id mailbox.ID) (*mailbox.Change, error) {
 	const op = "close mailbox"
 	s := r.store
 	ctx = r.context(ctx)

@@ -110,7 +110,7 @@ func (s writer) Delete(ctx context.Context, account mailbox.AccountID, name stri
 	}
 	// Lookup records the mailbox's ID, which the event about the deletion needs: sessions on other
 	// nodes know the mailbox only by its ID.
-	info, known := remote{store: s.Store, session: sess}.Known(name, false)
+	info, known := remote{store: s.Store, session: sess}.CachedMailbox(name, false)
 	var lookupErr error
 	if !known {
 		info, lookupErr = s.Lookup(ctx, account, name)

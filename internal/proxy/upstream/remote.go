@@ -47,8 +47,8 @@ func (r remote) TrackedID(id mailbox.ID) mailbox.ID {
 	return r.session.trackedID(id)
 }
 
-// Known implements mailstore.Backend.
-func (r remote) Known(name string, writes bool) (mailstore.Info, bool) {
+// CachedMailbox implements mailstore.Backend.
+func (r remote) CachedMailbox(name string, writes bool) (mailstore.Info, bool) {
 	if r.session == nil || mailbox.CheckName(name) != nil {
 		return mailstore.Info{}, false
 	}
@@ -64,8 +64,8 @@ func (r remote) Known(name string, writes bool) (mailstore.Info, bool) {
 	return r.session.info(b, b.status.Load()), true
 }
 
-// Answer implements mailstore.Backend.
-func (r remote) Answer(id mailbox.ID) (permanent []imap.Flag, readOnly bool) {
+// PermanentFlags implements mailstore.Backend.
+func (r remote) PermanentFlags(id mailbox.ID) (permanent []imap.Flag, readOnly bool) {
 	b, err := r.store.box(r.context(context.Background()), id, "select mailbox")
 	if err != nil {
 		return nil, false
@@ -86,8 +86,8 @@ func (r remote) Clients() int {
 	return r.session.Clients()
 }
 
-// Look implements mailstore.Backend.
-func (r remote) Look(ctx context.Context, id mailbox.ID) *mailbox.Change {
+// PollSelected implements mailstore.Backend.
+func (r remote) PollSelected(ctx context.Context, id mailbox.ID) *mailbox.Change {
 	b, err := r.store.box(r.context(ctx), id, "read changes")
 	if err != nil {
 		return nil

@@ -198,7 +198,7 @@ func lastingIDs(ctx context.Context, c *imapclient.Conn) (bool, error) {
 	return inbox.MailboxID == "" || inbox.MailboxID == status.Data.MailboxID, err
 }
 
-// Traits implements mailstore.Distinguisher. An account that is not open lacks all abilities.
+// Traits implements mailstore.TraitsProvider. An account that is not open lacks all abilities.
 func (s *Store) Traits(account mailbox.AccountID, credential mailbox.Credential) mailstore.Traits {
 	sess := s.latestSession(account)
 	if sess == nil {

@@ -88,7 +88,7 @@ func TestCloseGivesAHint(t *testing.T) {
 			s.o.NoWebhooks = true
 			s.login()
 			inbox := s.lookup("INBOX").ID
-			_, err := remote{store: s.Store, id: s.accountID}.Close(s.Context(), inbox)
+			_, err := remote{store: s.Store, id: s.accountID}.ExpungeOnClose(s.Context(), inbox)
 			same(t, "success", err == nil, strings.Contains(answer, "OK"))
 			same(t, "a hint after "+answer, s.boxes[inbox][0].lastHint.Load() != nil, want)
 		})

@@ -233,7 +233,7 @@ func TestExpungeScripts(t *testing.T) {
 	closeBox := func(noWebhooks bool) func(*testStore, mailbox.ID, mailbox.ID) (string, error) {
 		return func(s *testStore, inbox, _ mailbox.ID) (string, error) {
 			s.o.NoWebhooks = noWebhooks
-			return describe(remote{store: s.Store, id: s.accountID}.Close(s.Context(), inbox))
+			return describe(remote{store: s.Store, id: s.accountID}.ExpungeOnClose(s.Context(), inbox))
 		}
 	}
 	one := uidRange(1, 1)

@@ -8,16 +8,16 @@ import (
 	"github.com/starling-mail/starling/mailbox"
 )
 
-// A Keeper keeps deleted messages for a while (the store's option DeletedRetention). Kept
+// DeletedMail keeps deleted messages for a while (the store's option DeletedRetention). Kept
 // messages are expunged messages, and the messages of deleted mailboxes. They do not count towards
 // the quota. Drafts, and messages that were replaced, are not kept.
 //
 // A kept message has its former UID, and all flags except \Deleted. The Store's other methods do
 // not find it.
-type Keeper interface {
+type DeletedMail interface {
 	// KeptMailboxes returns the mailboxes of an account that have kept messages, sorted by name. A
 	// mailbox that was deleted is one of them, and it is listed twice if messages were expunged
-	// from it before: then Deleted is zero. The field ID is valid only for methods of Keeper. Counts
+	// from it before: then Deleted is zero. The field ID is valid only for methods of DeletedMail. Counts
 	// has only Messages and Size.
 	KeptMailboxes(ctx context.Context, account mailbox.AccountID) ([]Info, error)
 
@@ -40,7 +40,7 @@ type Keeper interface {
 // actorKey is the context key of WithActor.
 type actorKey struct{}
 
-// WithActor returns a context for deletions by the given user or program. A Keeper stores this text
+// WithActor returns a context for deletions by the given user or program. The store keeps this text
 // with the messages (Row.DeletedBy).
 func WithActor(ctx context.Context, who string) context.Context {
 	return context.WithValue(ctx, actorKey{}, who)
@@ -53,7 +53,7 @@ func Actor(ctx context.Context) string {
 }
 
 // KeptUsage adds up the kept messages of an account.
-func KeptUsage(ctx context.Context, store Keeper, account mailbox.AccountID) (u mailbox.QuotaUsage, err error) {
+func KeptUsage(ctx context.Context, store DeletedMail, account mailbox.AccountID) (u mailbox.QuotaUsage, err error) {
 	list, err := store.KeptMailboxes(ctx, account)
 	for _, k := range list {
 		u.Storage += k.Counts.Size
