@@ -23,7 +23,7 @@ const (
 	allChanges goal = iota
 	// polledChanges are those that reach this node only on request. NOOP must report them.
 	polledChanges
-	// unwatchedChanges are the polledChanges of a mailbox whose changes no connection reports.
+	// unwatchedChanges are like polledChanges, but only if no connection watches the mailbox.
 	unwatchedChanges
 )
 

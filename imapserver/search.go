@@ -296,7 +296,7 @@ func (sr *searcher) askUpstream(s *search, uids imap.UIDSet) error {
 	return nil
 }
 
-// groupUnchanging combines the keys for the backend into one, so that one question is enough.
+// groupUnchanging combines the keys for the backend into one, so that one SEARCH is enough.
 func groupUnchanging(keys imapwire.SearchAnd) imapwire.SearchAnd {
 	var ours, theirs imapwire.SearchAnd
 	for _, k := range keys {

@@ -122,7 +122,7 @@ func ParseMailboxes(s string) (int64, error) {
 	}
 	n, err := parseCount(s)
 	if err != nil || n == 0 {
-		return 0, &mailbox.Error{Kind: mailbox.Cannot, Op: "quota", Text: "the limit on mailboxes must be a whole number from 1, or none"}
+		return 0, &mailbox.Error{Kind: mailbox.Cannot, Op: "quota", Text: "the limit on mailboxes must be a positive integer, or none"}
 	}
 	return n, nil
 }

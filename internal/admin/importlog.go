@@ -68,8 +68,8 @@ func (m *mail) DeleteImportPart(ctx context.Context, log string, number int64) e
 	return change(ctx, m.s, deleteImportPart{m.account, log, number})
 }
 
-// imports restores the records of imports, unless mail is missing: a repeated import would take it
-// for deleted by the user.
+// imports restores the records of imports, unless mail is missing: a repeated import would assume
+// that the user deleted it.
 func (r *userRestorer) imports(ctx context.Context) error {
 	from, fromErr := importLogsOf(r.from, r.old.Account)
 	to, toErr := importLogsOf(r.to, r.new.Account)

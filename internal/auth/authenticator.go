@@ -158,8 +158,8 @@ func (a *Authenticator) LoginAs(ctx context.Context, remote netip.Addr, c Creden
 // whichever service of the backend checks them.
 func (a *Authenticator) LoginThrough(ctx context.Context, remote netip.Addr, c Credentials, verify Verifier) (mailbox.User, error) {
 	c = a.splitAgent(c)
-	ctx, visit := a.o.Gate.Login(ctx, a.agentOf(c))
-	defer visit.End()
+	ctx, operation := a.o.Gate.Login(ctx, a.agentOf(c))
+	defer operation.End()
 	u, err := a.loginFor(ctx, remote, c, verify)
 	if err != nil {
 		return u, err
@@ -169,7 +169,7 @@ func (a *Authenticator) LoginThrough(ctx context.Context, remote netip.Addr, c C
 			return mailbox.User{}, err
 		}
 	}
-	visit.LoggedIn(u)
+	operation.LoggedIn(u)
 	return u, nil
 }
 

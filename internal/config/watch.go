@@ -41,7 +41,7 @@ func (d *decoder) checkWatches(c *Config) {
 		case w.Password != "" && w.TokenFile != "":
 			d.fault(key+".token_file", "cannot be used together with password")
 		case slices.ContainsFunc(w.Users, func(name string) bool { return strings.Contains(name, "*") }):
-			d.fault(key, `has a pattern with "*" in users; allowed: full names, or a source of users`)
+			d.fault(key, `has a pattern with "*" in users; allowed: full names, or a login source`)
 		}
 		s := c.AuthSource(w.Source)
 		switch {

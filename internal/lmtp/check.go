@@ -15,8 +15,8 @@ import (
 // CheckRecipient returns the error with which RCPT would refuse an address, or nil. If another server
 // keeps the user's mail, that server is asked by RCPT, for the null sender. No message is sent.
 func (s *Server) CheckRecipient(ctx context.Context, address string) error {
-	ctx, visit := s.o.Gate.Delivery(ctx)
-	defer visit.End()
+	ctx, operation := s.o.Gate.Delivery(ctx)
+	defer operation.End()
 	envelope := trace{utf8: true} // the address may need it
 	r, err := s.resolveIn(ctx, envelope, address)
 	if err != nil {

@@ -27,8 +27,8 @@ type recipient struct {
 	name   string // the form of the address that has led to the user
 	detail string
 	route  *Route // if another server keeps the mail; User then has only a name
-	// visit keeps a migration from switching the user until the transaction has ended.
-	visit *gate.Visit
+	// operation keeps a migration from switching the user until the transaction has ended.
+	operation *gate.Operation
 }
 
 // resolve finds the user with an address. The error is of kind NonExistent if there is no such
@@ -330,8 +330,8 @@ func (s *Server) Deliver(ctx context.Context, to, from string, r io.Reader) (err
 
 // tryDelivery is one attempt of Deliver. It calls found if the recipient exists.
 func (s *Server) tryDelivery(ctx context.Context, to string, m *mail, found func()) error {
-	ctx, visit := s.o.Gate.Delivery(ctx)
-	defer visit.End()
+	ctx, operation := s.o.Gate.Delivery(ctx)
+	defer operation.End()
 	rcpt, err := s.resolve(ctx, to)
 	if err != nil {
 		return err

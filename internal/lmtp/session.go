@@ -51,7 +51,7 @@ type transaction struct {
 func (tx transaction) close() {
 	tx.hops.close()
 	for _, r := range tx.recipients {
-		r.visit.End()
+		r.operation.End()
 	}
 }
 
@@ -152,13 +152,13 @@ func (s *session) awaitRecipient(to string) (recipient, error) {
 }
 
 // tryRecipient finds a recipient, and asks its server or the store. Without an error, the caller must end
-// the recipient's visit.
+// the recipient's operation.
 func (s *session) tryRecipient(to string) (recipient, error) {
-	ctx, visit := s.srv.o.Gate.Delivery(s.ctx)
+	ctx, operation := s.srv.o.Gate.Delivery(s.ctx)
 	tx := s.transaction()
 	envelope := trace{from: tx.from, fromPath: tx.fromPath, utf8: tx.utf8, via: tx.via}
 	r, err := s.srv.resolveIn(ctx, envelope, to)
-	r.visit = visit
+	r.operation = operation
 	s.conn.tap().Recipient(r.User.Name) // the address may be an alias
 	r.client = s.conn
 	r.original = s.conn.original
@@ -171,7 +171,7 @@ func (s *session) tryRecipient(to string) (recipient, error) {
 		}
 	}
 	if err != nil {
-		visit.End()
+		operation.End()
 	}
 	return r, err
 }

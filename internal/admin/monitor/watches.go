@@ -21,7 +21,7 @@ func collectWatches(e emitter, w Watches) {
 		"Watched accounts on backends; 0 unless this node holds the group watch.",
 		float64(w.Accounts))
 	e.gauge("watch_failing",
-		"Watched accounts whose last look has failed; 0 unless this node holds the group watch.",
+		"Watched accounts whose last poll failed; 0 unless this node holds the group watch.",
 		float64(w.Failing))
 	e.gauge("watch_connections", "Connections reserved for watched accounts with IDLE.", float64(w.Connections))
 	e.counter("watch_hints_total", "Hints at new mail in watched accounts.", w.Hints)

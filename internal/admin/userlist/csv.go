@@ -39,7 +39,7 @@ func (l *reading) readRows(list *table.List) {
 	for _, name := range l.Ignored {
 		if strings.HasPrefix(strings.ToLower(name), "allow_") {
 			err := fmt.Errorf("the column %s would limit the users to networks, "+
-				"but is understood only in a passwd-file that serves as a source of users", name)
+				"but is understood only in a passwd-file that serves as a login source", name)
 			l.add(list.HeaderLine(), auth.ListedUser{}, err)
 			return
 		}

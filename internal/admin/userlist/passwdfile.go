@@ -136,7 +136,7 @@ func (l *reading) extraField(u *auth.ListedUser, field string) error {
 			u.Fields = append(u.Fields, [2]string{name, full})
 		}
 	} else if strings.HasPrefix(name, "allow_") { // without it, the user could log in from everywhere
-		return fmt.Errorf("the store of Starling cannot limit a user to networks: delete %s, or use this file as a source of users", name)
+		return fmt.Errorf("the store of Starling cannot limit a user to networks: delete %s, or use this file as a login source", name)
 	}
 	name = strings.TrimPrefix(name, "userdb_")
 	switch {

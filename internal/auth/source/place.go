@@ -93,7 +93,7 @@ func (s *Source) refusal(l Login, err error) error {
 		return err
 	}
 	if err != ErrRefused && err != auth.ErrCredentials {
-		s.log.Info().Err(err).Str("user", l.User).Str("protocol", l.protocol()).Msg("a source of users refuses a login")
+		s.log.Info().Err(err).Str("user", l.User).Str("protocol", l.protocol()).Msg("login source rejected a login")
 	}
 	if refused, ok := errors.AsType[*auth.RefusedError](err); ok {
 		return refused

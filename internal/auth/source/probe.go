@@ -92,7 +92,7 @@ func passwordLike(password string) string {
 func (s *Source) logAcceptedProbe(user string) {
 	if due, more := s.faults.Due("any password"); due {
 		s.log.Warn().Str("user", user).Int("not_logged", more).
-			Msg("a source of users accepts any password, so it admits no local user")
+			Msg("login source accepts any password, so it admits no local user")
 	}
 }
 

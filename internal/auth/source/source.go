@@ -196,7 +196,7 @@ func (s *Source) ask(ctx context.Context, l Login, fresh bool) (e Entry, err err
 	for _, field := range e.ignored {
 		isNew := s.ignored.add(field)
 		if isNew {
-			s.log.Warn().Str("field", field).Str("user", l.User).Msg("a source of users has a field that Starling ignores")
+			s.log.Warn().Str("field", field).Str("user", l.User).Msg("login source has a field that Starling ignores")
 		}
 	}
 	if e.charsetError != nil {
@@ -235,13 +235,13 @@ func (s *Source) record(user string, err error, took time.Duration) {
 		s.errors.Add(1)
 		if due, more := s.faults.Due("entry"); due {
 			s.log.Error().Err(err).Str("user", user).Int("not_logged", more).
-				Msg("a source of users has a faulty entry: this user cannot log in")
+				Msg("login source has an invalid entry: this user cannot log in")
 		}
 	default:
 		s.errors.Add(1)
 		if due, more := s.faults.Due(""); due {
 			s.log.Error().Err(err).Dur("after", took).Int("not_logged", more).
-				Msg("a source of users does not work: its users cannot log in for now")
+				Msg("login source failed: its users cannot log in for now")
 		}
 	}
 }

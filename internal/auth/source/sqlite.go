@@ -45,7 +45,7 @@ func (f *sqliteFile) needsWriting(err error) bool {
 	return ok && (e.Code()&0xff == sqlite3.SQLITE_READONLY || e.Code()&0xff == sqlite3.SQLITE_CANTOPEN)
 }
 
-// attempts is how often queryUnwritten reads a file that changes meanwhile.
+// attempts is how many times queryUnwritten reads a file that changes meanwhile.
 const attempts = 3
 
 // queryUnwritten asks a database that no other program has opened. If one opens it during the query,

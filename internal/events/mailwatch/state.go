@@ -18,7 +18,7 @@ import (
 )
 
 // A state is the stored form of a watch, so the names of its fields are permanent. Nodes of earlier
-// versions drop the fields that they do not know. admin.Watch reads some fields.
+// versions drop the fields that they do not know.
 type state struct {
 	Account   string    `json:"account_id,omitempty"`
 	Started   bool      `json:"started,omitempty"` // the last reported poll has succeeded

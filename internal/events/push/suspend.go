@@ -40,7 +40,7 @@ func (r Suspension) Text() string {
 	case TokenRefused:
 		return "the server has refused the token or topic"
 	case UserRemoved:
-		return "the user was removed from the source of users"
+		return "the user was removed from the login source"
 	case AccountReplaced:
 		return "the account on the backend was replaced"
 	}

@@ -9,11 +9,11 @@ import (
 	"pgregory.net/rapid"
 )
 
-// TestDrainWaitsForAllVisits: a migration may begin exactly when no visit of its user is left, in
-// whichever order visits begin and end.
-func TestDrainWaitsForAllVisits(t *testing.T) {
-	type visit struct {
-		*Visit
+// TestDrainWaitsForAllOperations: a migration may begin exactly when no operation of its user is left, in
+// whichever order operations begin and end.
+func TestDrainWaitsForAllOperations(t *testing.T) {
+	type operation struct {
+		*Operation
 		ctx   context.Context
 		users []string // nil after its end
 		ended bool
@@ -21,20 +21,20 @@ func TestDrainWaitsForAllVisits(t *testing.T) {
 	users := []string{"ada", "bob"}
 	rapid.Check(t, func(rt *rapid.T) {
 		type step struct {
-			visit int
-			user  string // that the visit enters for; "": it ends
+			operation int
+			user      string // that the operation enters for; "": it ends
 		}
 		steps := rapid.SliceOfN(rapid.Custom(func(rt *rapid.T) step {
-			return step{rapid.IntRange(0, 2).Draw(rt, "visit"), rapid.SampledFrom(append(users, "")).Draw(rt, "user")}
+			return step{rapid.IntRange(0, 2).Draw(rt, "operation"), rapid.SampledFrom(append(users, "")).Draw(rt, "user")}
 		}), 4, 12).Draw(rt, "steps")
 
 		inBubble(t, func(t *testing.T, s *site) {
-			visits := make([]visit, 3)
-			for i := range visits {
-				visits[i].ctx, visits[i].Visit = s.Delivery(t.Context())
+			operations := make([]operation, 3)
+			for i := range operations {
+				operations[i].ctx, operations[i].Operation = s.Delivery(t.Context())
 			}
 			for _, st := range steps {
-				v := &visits[st.visit]
+				v := &operations[st.operation]
 				if st.user == "" {
 					v.End()
 					v.users = nil
@@ -45,7 +45,7 @@ func TestDrainWaitsForAllVisits(t *testing.T) {
 					v.users = append(v.users, st.user)
 				}
 				for _, user := range users {
-					isBusy := slices.ContainsFunc(visits, func(v visit) bool { return slices.Contains(v.users, user) })
+					isBusy := slices.ContainsFunc(operations, func(v operation) bool { return slices.Contains(v.users, user) })
 					ctx, cancel := context.WithTimeout(t.Context(), time.Millisecond)
 					err := s.Drain(ctx, []string{user}, "id", func(Session) {})
 					cancel()

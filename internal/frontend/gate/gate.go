@@ -1,9 +1,9 @@
 // Package gate pauses single users on one node, for a migration
 // (docs/internals/design/migrations.md#copy-pause-and-compare).
 //
-// Each login and each delivery is a [Visit]. It calls [Enter] with a user's name before it decides
+// Each login and each delivery is an [Operation]. It calls [Enter] with a user's name before it decides
 // where this user's mail is. While the user is paused, logins wait there and deliveries fail. So when
-// the earlier visits and the sessions have ended, nothing on this node changes the user's mail.
+// the earlier operations and the sessions have ended, nothing on this node changes the user's mail.
 //
 // An account on a backend counts as a user of its own, under its placement.AccountName. So a pause also
 // holds for logins with other names.
@@ -37,11 +37,11 @@ type Gate struct {
 	routes    Routes
 	connected func(mailbox.AccountID) bool
 
-	mu       sync.Mutex
-	pauses   map[string]*userPause
-	visits   map[string]int       // the number of visits that have entered for each user
-	sessions map[string][]Session // may include ended ones
-	added    int                  // sessions since the last call of forgetEnded
+	mu         sync.Mutex
+	pauses     map[string]*userPause
+	operations map[string]int       // the number of operations that have entered for each user
+	sessions   map[string][]Session // may include ended ones
+	added      int                  // sessions since the last call of forgetEnded
 }
 
 // A userPause lasts until done is closed.
@@ -61,7 +61,7 @@ type Session struct {
 }
 
 const (
-	// pollInterval is the time between two checks for the end of visits and sessions.
+	// pollInterval is the time between two checks for the end of operations and sessions.
 	pollInterval = 5 * time.Millisecond
 	// loginLag covers the moment between a successful login and the beginning of its session.
 	loginLag = 100 * time.Millisecond
@@ -70,15 +70,15 @@ const (
 // New returns a Gate. connected reports whether an account has sessions on this node.
 func New(routes Routes, connected func(mailbox.AccountID) bool) *Gate {
 	return &Gate{
-		routes:    routes,
-		connected: connected,
-		pauses:    map[string]*userPause{},
-		visits:    map[string]int{},
-		sessions:  map[string][]Session{},
+		routes:     routes,
+		connected:  connected,
+		pauses:     map[string]*userPause{},
+		operations: map[string]int{},
+		sessions:   map[string][]Session{},
 	}
 }
 
-// Pause stops new visits for a user until Resume with the same id, at most for limit. It replaces an
+// Pause stops new operations for a user until Resume with the same id, at most for limit. It replaces an
 // earlier pause. The administrator agent, if any, may still log in for the user.
 func (g *Gate) Pause(user, id, agent string, limit time.Duration) {
 	g.mu.Lock()
@@ -118,19 +118,19 @@ func (g *Gate) endPause(user string) {
 	}
 }
 
-// Drain waits until a user with the pause id has neither visits nor sessions under any of the names. It
+// Drain waits until a user with the pause id has neither operations nor sessions under any of the names. It
 // calls end for each session, perhaps several times.
 func (g *Gate) Drain(ctx context.Context, names []string, id string, end func(Session)) error {
 	var reason error // pause.Ticks yields at least once
 	var lastEnd time.Time
 	for range pause.Ticks(ctx, pollInterval) {
-		visited := slices.ContainsFunc(names, g.hasVisits) // first, since a visit can become a session
+		isBusy := slices.ContainsFunc(names, g.hasOperations) // first, since an operation can become a session
 		var sessions []Session
 		for _, name := range names {
 			sessions = append(sessions, g.Sessions(name)...)
 		}
 		switch {
-		case visited:
+		case isBusy:
 			reason = errors.New("a login or a delivery of the user has not finished")
 		case len(sessions) > 0:
 			reason = errors.New("a client of the user is still connected, and has not finished its work")
@@ -156,10 +156,10 @@ func (g *Gate) endConnected(sessions []Session, end func(Session)) {
 	}
 }
 
-func (g *Gate) hasVisits(user string) bool {
+func (g *Gate) hasOperations(user string) bool {
 	g.mu.Lock()
 	defer g.mu.Unlock()
-	return g.visits[user] > 0
+	return g.operations[user] > 0
 }
 
 // Sessions returns the sessions of a user.

@@ -44,8 +44,8 @@ func inBubble(t *testing.T, test func(*testing.T, *site)) {
 // wantLogin checks how long a login waits, and whether it enters.
 func (s *site) wantLogin(t *testing.T, user, agent string, wait time.Duration, enters bool) {
 	t.Helper()
-	ctx, visit := s.Login(t.Context(), agent)
-	defer visit.End()
+	ctx, operation := s.Login(t.Context(), agent)
+	defer operation.End()
 	start := time.Now()
 	err := EnterStore(ctx, user)
 	if took := time.Since(start); took != wait || (err == nil) != enters {
@@ -96,7 +96,7 @@ func TestStartWaitsForDecisions(t *testing.T) {
 
 func TestDrain(t *testing.T) {
 	inBubble(t, func(t *testing.T, s *site) {
-		ctx, visit := s.Login(t.Context(), "")
+		ctx, operation := s.Login(t.Context(), "")
 		for _, name := range []string{"alias", "ada"} {
 			if err := Enter(ctx, name); err != nil {
 				t.Fatal(err)
@@ -106,12 +106,12 @@ func TestDrain(t *testing.T) {
 		defer s.Resume("ada", "id")
 		limited, cancel := context.WithTimeout(t.Context(), time.Second)
 		defer cancel()
-		if err := s.Drain(limited, []string{"ada"}, "id", func(Session) { t.Error("a session was ended before the visit") }); err == nil {
-			t.Error("Drain has not waited for the visit")
+		if err := s.Drain(limited, []string{"ada"}, "id", func(Session) { t.Error("a session was ended before the operation") }); err == nil {
+			t.Error("Drain has not waited for the operation")
 		}
 
-		visit.LoggedIn(mailbox.User{Name: "ada*admin"})
-		visit.End()
+		operation.LoggedIn(mailbox.User{Name: "ada*admin"})
+		operation.End()
 		time.AfterFunc(loginLag/2, func() { s.online.Store(true) }) // the session begins a little later
 		ended := ""
 		err := s.Drain(t.Context(), []string{"ada"}, "id", func(session Session) {
@@ -128,14 +128,14 @@ func TestDrain(t *testing.T) {
 func TestEndedSessionsAreForgotten(t *testing.T) {
 	inBubble(t, func(t *testing.T, s *site) {
 		for i := range 10_000 {
-			ctx, visit := s.Login(t.Context(), "")
+			ctx, operation := s.Login(t.Context(), "")
 			_ = Enter(ctx, fmt.Sprint("user", i))
-			visit.LoggedIn(mailbox.User{})
-			visit.End()
+			operation.LoggedIn(mailbox.User{})
+			operation.End()
 			time.Sleep(time.Second)
 		}
-		if len(s.sessions) > 200 || len(s.visits) > 0 {
-			t.Errorf("got %d sessions and %d visits, want those of the last minutes and none", len(s.sessions), len(s.visits))
+		if len(s.sessions) > 200 || len(s.operations) > 0 {
+			t.Errorf("got %d sessions and %d operations, want those of the last minutes and none", len(s.sessions), len(s.operations))
 		}
 	})
 }

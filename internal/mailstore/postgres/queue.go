@@ -96,16 +96,16 @@ type writeQueues struct {
 	working sync.WaitGroup // goroutines of queues
 }
 
-// An item waits in a queue. It is a request or a visit. A request that belongs to several queues
-// runs in the first one, and visits the others. A visited queue stops until the request is done.
+// An item waits in a queue. It is a request or a barrier. A request that belongs to several queues
+// runs in the first one, and puts a barrier into the others. They stop there until the request is done.
 type item struct {
-	r     *request
-	visit *visit
+	r       *request
+	barrier *barrier
 }
 
-type visit struct {
+type barrier struct {
 	arrived chan struct{} // closed by the queue
-	leave   chan struct{} // closed by the visitor
+	leave   chan struct{} // closed by the request
 }
 
 func (l *writeQueues) closed() bool {
@@ -132,13 +132,13 @@ func (l *writeQueues) close() {
 	l.working.Wait()
 }
 
-// put adds an item to a queue. After close it still accepts visits, because they come from requests
+// put adds an item to a queue. After close it still accepts barriers, because they come from requests
 // that were accepted before.
 func (s *Store) put(key queueKey, it *item) bool {
 	l := &s.writeQueues
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	if l.ended && it.visit == nil {
+	if l.ended && it.barrier == nil {
 		return false
 	}
 	queue, working := l.m[key]
@@ -163,7 +163,7 @@ func (l *writeQueues) take(key queueKey) []*item {
 		return nil
 	}
 	n := 0
-	for n < len(queue) && n < groupLen && queue[n].visit == nil && !queue[n].r.alone() {
+	for n < len(queue) && n < groupLen && queue[n].barrier == nil && !queue[n].r.alone() {
 		n++
 	}
 	n = max(n, 1)
@@ -178,9 +178,9 @@ func (s *Store) work(key queueKey) {
 		if next == nil {
 			return
 		}
-		if v := next[0].visit; v != nil {
-			close(v.arrived)
-			<-v.leave
+		if b := next[0].barrier; b != nil {
+			close(b.arrived)
+			<-b.leave
 			continue
 		}
 		var group []*request
@@ -197,14 +197,14 @@ func (s *Store) work(key queueKey) {
 
 // serve commits a group, publishes its events and replies.
 func (s *Store) serve(group []*request) {
-	// This is the goroutine of the first queue. The other queues are visited in order, so that no
+	// This is the goroutine of the first queue. The other queues are stopped in order, so that no
 	// two requests wait for each other.
 	keys := group[0].keys()
 	for _, key := range keys[min(1, len(keys)):] {
-		v := &visit{arrived: make(chan struct{}), leave: make(chan struct{})}
-		s.put(key, &item{visit: v})
-		<-v.arrived
-		defer close(v.leave)
+		b := &barrier{arrived: make(chan struct{}), leave: make(chan struct{})}
+		s.put(key, &item{barrier: b})
+		<-b.arrived
+		defer close(b.leave)
 	}
 	start := time.Now()
 	s.commitGroup(group)

@@ -11,18 +11,31 @@ import (
 	"github.com/starling-mail/starling/mailbox"
 )
 
+// Values with a special meaning. They are stored, so they must not change.
+const (
+	// overLimit in the column since of the table kept makes maintenance take this row first, because its
+	// account keeps too many messages.
+	overLimit = 0
+	// isLiveAccount is a condition for a row of the table accounts. Removed accounts have longer IDs.
+	isLiveAccount = `length(id) = 16`
+)
+
+// hasExpunged reports whether the keptBox with this number has expunged messages, and not those of a
+// deleted mailbox.
+func hasExpunged(box int64) bool { return box < 0 }
+
 // keptExcess returns by how many bytes the kept messages of an account exceed its limit on storage.
 // Without this limit, a user could fill the disk by adding and deleting mail.
 func (t *tx) keptExcess(acct int64) (excess int64, err error) {
 	const query = `SELECT id, (SELECT coalesce(sum(size), 0) FROM kept WHERE account = ?1)
-		FROM accounts WHERE account = ?1 AND length(id) = 16`
+		FROM accounts WHERE account = ?1 AND ` + isLiveAccount
 	var id mailbox.AccountID
 	var size int64
 	found := t.row(query, func(r *sqlite3.Stmt) {
 		id = firstID[mailbox.AccountID](r)
 		size = r.Int(1)
 	}, acct)
-	if !found { // a removed account, which has a longer ID, keeps its messages
+	if !found { // a removed account keeps its messages
 		return 0, nil
 	}
 	q, err := t.s.accountQuota(t.c, "limit deleted messages", id)
@@ -33,15 +46,14 @@ func (t *tx) keptExcess(acct int64) (excess int64, err error) {
 	return size - limit, nil
 }
 
-// limitKept makes maintenance delete the oldest kept messages of an account that has too many. It
-// marks their row by setting the column since to 0.
+// limitKept makes maintenance delete the oldest kept messages of an account that has too many.
 func (t *tx) limitKept(acct int64) error {
 	excess, err := t.keptExcess(acct)
 	if err != nil || excess <= 0 {
 		return err
 	}
-	t.Exec(`UPDATE kept SET since = 0
-		WHERE box = (SELECT box FROM kept WHERE account = ? AND messages > 0 ORDER BY since LIMIT 1)`, acct)
+	t.Exec(`UPDATE kept SET since = ?
+		WHERE box = (SELECT box FROM kept WHERE account = ? AND messages > 0 ORDER BY since LIMIT 1)`, int64(overLimit), acct)
 	return nil
 }
 
@@ -93,7 +105,7 @@ func (t *tx) clearKept(op string, need int64) (more bool, freed int64, err error
 	if len(hidden) > 0 { // these rows of a deleted mailbox are not counted as kept
 		return true, 0, t.dropHidden(&box{num: num, hidden: hidden})
 	}
-	if since == 0 {
+	if since == overLimit {
 		excess, err := t.keptExcess(acct)
 		if err != nil {
 			return false, 0, err
@@ -111,7 +123,7 @@ func (t *tx) clearKept(op string, need int64) (more bool, freed int64, err error
 		return true, freed, t.limitKept(acct)
 	}
 	t.Exec(`DELETE FROM kept WHERE box = ?`, num)
-	if num > 0 { // the log and the keywords of the deleted mailbox remain
+	if !hasExpunged(num) { // the log and the keywords of the deleted mailbox remain
 		t.Exec(`INSERT INTO dead_boxes (box) VALUES (?)`, num)
 	}
 	return true, freed, nil
@@ -121,7 +133,7 @@ func (t *tx) clearKept(op string, need int64) (more bool, freed int64, err error
 // keptBox.deleted.
 func oldestKept(c *sqlite3.Conn, box, boxDeleted int64, limit int) ([]semantics.KeptMessage, error) {
 	query := `SELECT uid, size, body, saved FROM messages WHERE box = ? ORDER BY uid LIMIT ?`
-	if box < 0 { // these messages have the ModSeq of their expunge
+	if hasExpunged(box) { // these messages have the ModSeq of their expunge
 		query = `SELECT uid, size, body, saved FROM messages INDEXED BY messages_by_expunge
 			WHERE box = ? AND box < 0
 			ORDER BY modseq LIMIT ?`

@@ -198,17 +198,17 @@ func subjectOf(request []byte) string {
 
 // logIn connects a client of the migrant.
 func (n *labNode) logIn() {
-	ctx, visit := n.o.Gate.Login(n.lab.t.Context(), "")
+	ctx, operation := n.o.Gate.Login(n.lab.t.Context(), "")
 	n.lab.must(gate.Enter(ctx, migrant))
 	n.connected.Store(true)
-	visit.LoggedIn(mailbox.User{Name: migrant})
-	visit.End()
+	operation.LoggedIn(mailbox.User{Name: migrant})
+	operation.End()
 }
 
 // deliversTo returns the backend that would get a mail for the migrant now.
 func (n *labNode) deliversTo() string {
-	ctx, visit := n.o.Gate.Delivery(n.lab.t.Context())
-	defer visit.End()
+	ctx, operation := n.o.Gate.Delivery(n.lab.t.Context())
+	defer operation.End()
 	if gate.Enter(ctx, migrant) != nil {
 		return nowhere
 	}

@@ -144,7 +144,7 @@ func (s *Search) esearch(r *reader) {
 	for r.spaces(); r.err == nil && isAtom(r.peek()); r.spaces() {
 		item := r.keyword()
 		r.spaces()
-		if item == "UID" || isLineEnd(r.peek()) { // ALL may lack its empty set
+		if item == "UID" || isLineEnd(r.peek()) { // with no matches, ALL may come without a set
 			continue
 		}
 		switch item {

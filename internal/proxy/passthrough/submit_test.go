@@ -36,10 +36,10 @@ func TestSubmittedMailIsLogged(t *testing.T) {
 	d.say("refused\n.", "452 full")
 	begin(2)
 	d.say("DATA", "354 go")
-	d.say("accepted\n.", "250 queued")
+	d.say("accepted\n.", "250 queued as 4711")
 	begin(1)
 	d.say("BDAT 7\nchunk", "250 more")
-	d.say("BDAT 10 last\naccepted", "250 queued")
+	d.say("BDAT 10 last\naccepted", "250 queued as 4711")
 	d.say("NOOP", "250 OK")
 	if len(logged) != 2 {
 		t.Fatalf("%d lines for two mails", len(logged))

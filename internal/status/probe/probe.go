@@ -103,7 +103,7 @@ func (p *prober) run(ctx context.Context) error {
 		}
 		whole, err := p.round(ctx)
 		switch {
-		case ctx.Err() != nil: // the end of ctx also makes the round fail
+		case ctx.Err() != nil: // cancelling ctx also makes the round fail
 			return nil
 		case err != nil:
 			return err

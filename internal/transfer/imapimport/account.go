@@ -114,7 +114,7 @@ func (imp *accountImport) importAccount(ctx context.Context) error {
 		return err
 	}
 	if l.unread > 0 {
-		imp.doubt("%d responses to LIST were invalid: folders may be missing", l.unread)
+		imp.warnIncomplete("%d responses to LIST were invalid: folders may be missing", l.unread)
 	}
 	if len(l.foreign) > 0 {
 		imp.warn("mailboxes of other users are not imported: %s", strings.Join(l.foreign, ", "))
@@ -314,7 +314,7 @@ func (imp *accountImport) protectFromEmptyAccount(folders []folder) {
 		return
 	}
 	if slices.ContainsFunc(imp.State.records, func(r *record) bool { return len(r.messages) > 0 }) {
-		imp.doubt("the account on the old server is empty: no messages are deleted here")
+		imp.warnIncomplete("the account on the old server is empty: no messages are deleted here")
 		imp.Options.Expunge = false
 	}
 }

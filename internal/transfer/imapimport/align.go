@@ -20,7 +20,7 @@ const maxSet = 4000
 // killed, or if the files of the remote server were imported first. align returns the UIDs of all
 // other messages.
 func (imp *folderImport) align(ctx context.Context, fresh []imap.UID) ([]imap.UID, error) {
-	if imp.record.settled && !imp.Options.Exact || !imp.keepUIDs || len(fresh) == 0 || fresh[0] >= imp.next {
+	if imp.record.settled && !imp.Options.Exact || !imp.keepUIDs || len(fresh) == 0 || fresh[0] >= imp.localUIDNext {
 		return fresh, nil
 	}
 	known := imp.record.here(everything)

@@ -18,7 +18,7 @@ func (imp *folderImport) flush(ctx context.Context, s *batch) error {
 	need := deltas{}
 	fresh := make([]spooledMessage, 0, len(s.spooled))
 	for _, l := range s.spooled {
-		m, ok := imp.known.take(l.print)
+		m, ok := imp.candidates.take(l.print)
 		if !ok {
 			fresh = append(fresh, l)
 			continue
@@ -81,7 +81,7 @@ func (imp *folderImport) append(ctx context.Context, s *batch, spooled []spooled
 		pairs[i] = pair{there: l.uid, flags: l.flags, print: l.print}
 		if i < len(uids) {
 			pairs[i].here = uids[i]
-			imp.next = uids[i] + 1
+			imp.localUIDNext = uids[i] + 1
 		}
 		imp.progress(l.size)
 	}
@@ -121,8 +121,8 @@ func (imp *folderImport) outrun(ctx context.Context) (bool, error) {
 		return false, err
 	}
 	for _, info := range boxes {
-		if info.ID == imp.record.box && info.Counts.UIDNext > imp.next {
-			imp.next = info.Counts.UIDNext
+		if info.ID == imp.record.box && info.Counts.UIDNext > imp.localUIDNext {
+			imp.localUIDNext = info.Counts.UIDNext
 			return true, nil
 		}
 	}
@@ -145,7 +145,7 @@ func (imp *folderImport) appendWithoutKeywords(ctx context.Context, s *batch, l 
 	if !came {
 		return nil
 	}
-	imp.doubt("message with UID %d was imported without its keywords %.200s: %v", l.uid, there.Keywords, refused)
+	imp.warnIncomplete("message with UID %d was imported without its keywords %.200s: %v", l.uid, there.Keywords, refused)
 	// Record the remote flags, so that the next run does not try again.
 	return imp.State.saveMessages(imp.record, []pair{p.withFlags(there)})
 }
@@ -160,7 +160,7 @@ func (imp *folderImport) progress(size int64) {
 // mailbox has the remote UIDVALIDITY and the UID is still free.
 func (imp *folderImport) messages(s *batch, spooled []spooledMessage) iter.Seq2[transfer.Message, error] {
 	return func(yield func(transfer.Message, error) bool) {
-		next := imp.next
+		next := imp.localUIDNext
 		for _, l := range spooled {
 			m := transfer.Message{Flags: l.flags, Received: l.received, Body: s.text(l)}
 			if imp.keepUIDs && l.uid >= next {

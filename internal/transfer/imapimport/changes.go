@@ -37,7 +37,7 @@ func (imp *folderImport) apply(ctx context.Context, d deltas) error {
 			err := imp.Store.ChangeFlags(ctx, imp.record.box, some, change.add, change.remove)
 			if isRefusal(err) {
 				const format = "the flags of %d messages could not be changed (flags to add: %s): %v"
-				imp.doubt(format, uidset.Count(some), change.add.Append(nil), err)
+				imp.warnIncomplete(format, uidset.Count(some), change.add.Append(nil), err)
 				if err := imp.State.saveCompared(imp.record, 0); err != nil {
 					return err
 				}
@@ -52,9 +52,9 @@ func (imp *folderImport) apply(ctx context.Context, d deltas) error {
 	return nil
 }
 
-// merge applies the remote changes of flags since the last run. It keeps local changes of other
+// mergeFlags applies the remote changes of flags since the last run. It keeps local changes of other
 // flags.
-func (imp *folderImport) merge(ctx context.Context, changed []imapclient.Row) error {
+func (imp *folderImport) mergeFlags(ctx context.Context, changed []imapclient.Row) error {
 	need := deltas{}
 	var pairs []pair
 	for _, row := range changed {
@@ -84,16 +84,16 @@ func (imp *folderImport) expunge(ctx context.Context) error {
 		}
 	}
 	if visible.Truncated {
-		imp.doubt("the folder has too many messages to find out which ones were deleted on the old server")
+		imp.warnIncomplete("the folder has too many messages to find out which ones were deleted on the old server")
 		return nil
 	}
 	status := imp.folder.status
 	countsMessages := imp.selected.Exists > 0 || status != nil && status.Messages > 0
 	if countsMessages && len(visible.UIDs) == 0 {
-		imp.doubt("the server's message counts contradict each other: no messages are deleted here")
+		imp.warnIncomplete("the server's message counts contradict each other: no messages are deleted here")
 		return nil
 	}
-	deleted, doubtful := deletedOf(imp.record, visible.UIDs, imp.before)
+	deleted, doubtful := deletedOf(imp.record, visible.UIDs, imp.lastCount)
 	if n := uidset.Count(doubtful); n > 0 {
 		const format = "%s: the old server no longer shows %d of the imported messages. " +
 			"They stay here, because some servers show only the newest messages of a folder"

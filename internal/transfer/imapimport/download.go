@@ -305,7 +305,7 @@ func (d *download) noticeEmpty(ctx context.Context, uid imap.UID) (again bool, e
 // skip counts a message as skipped, and gives a warning with its UID and the cause. If cause is nil,
 // the warning has the reason.
 func (imp *folderImport) skip(uid imap.UID, failed side, reason string, cause error) {
-	imp.missing = true
+	imp.incomplete = true
 	imp.count.Skip(reason, false)
 	cause = cmp.Or(cause, errors.New(reason))
 	imp.warn("%s: message with UID %d is not imported: %v", imp.folder.name, uid, cause)

@@ -49,14 +49,14 @@ func (imp *folderImport) checkOrder(fresh []imap.UID) error {
 	if !imp.inOrder() {
 		return nil
 	}
-	if imp.partial && len(fresh) > 0 {
+	if imp.partialList && len(fresh) > 0 {
 		return fmt.Errorf("%w, because the source lists only some of its messages: repair the folder there", errStopped)
 	}
 	var taken imap.UIDSet
 	for _, row := range imp.rows {
 		p, recorded := imp.record.find(row.UID)
 		_, isFresh := slices.BinarySearch(fresh, row.UID)
-		if isFresh && row.UID < imp.next || recorded && p.renumbered() {
+		if isFresh && row.UID < imp.localUIDNext || recorded && p.renumbered() {
 			taken.AddNum(row.UID)
 		}
 	}

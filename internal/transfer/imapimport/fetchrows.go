@@ -57,7 +57,7 @@ func (imp *folderImport) fetchRows(ctx context.Context, c *imapclient.Conn, sinc
 		return nil, err
 	}
 	if partial || m.Unreadable > 0 {
-		imp.doubt("the server's list of messages is incomplete: %v", cmp.Or(err, errors.New("some responses are invalid")))
+		imp.warnIncomplete("the server's list of messages is incomplete: %v", cmp.Or(err, errors.New("some responses are invalid")))
 	}
 	if tooMany {
 		return nil, errTooMany
@@ -106,7 +106,7 @@ func (imp *folderImport) verify(ctx context.Context, c *imapclient.Conn, rows []
 	}
 	if len(uids) == 0 {
 		if len(imp.record.messages) > 0 { // otherwise Expunge would delete the recorded messages
-			imp.former, imp.record = imp.record, nil
+			imp.formerRecord, imp.record = imp.record, nil
 		}
 		return nil
 	}
@@ -134,7 +134,7 @@ func (imp *folderImport) verify(ctx context.Context, c *imapclient.Conn, rows []
 		return err
 	}
 	if other { // a wrong decision costs only a download
-		imp.former, imp.record = imp.record, nil
+		imp.formerRecord, imp.record = imp.record, nil
 	}
 	return nil
 }

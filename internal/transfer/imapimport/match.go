@@ -45,21 +45,21 @@ func (m match) change(there mailbox.Flags) delta {
 //     because they arrived in another way;
 //   - messages with a record of an earlier UIDVALIDITY, whose remote UIDs are not valid any more.
 func (imp *folderImport) recognise(ctx context.Context) error {
-	imp.known = matches{}
+	imp.candidates = matches{}
 	if imp.Options.Exact { // a copy with another UID is of no use
 		return nil
 	}
 	taken, from := imp.record.here(everything), imap.UID(1)
-	if imp.former != nil {
-		imp.known.remember(imp.former, imp.record, taken)
-		if imp.former.box == imp.record.box {
-			taken.AddSet(imp.former.here(everything))
+	if imp.formerRecord != nil {
+		imp.candidates.remember(imp.formerRecord, imp.record, taken)
+		if imp.formerRecord.box == imp.record.box {
+			taken.AddSet(imp.formerRecord.here(everything))
 		}
 	}
 	if imp.record.settled {
 		from = max(imp.record.next, 1)
 	}
-	if imp.next <= from {
+	if imp.localUIDNext <= from {
 		return nil
 	}
 	for row, err := range imp.Store.Rows(ctx, imp.record.box, from) {
@@ -76,7 +76,7 @@ func (imp *folderImport) recognise(ctx context.Context) error {
 		if err != nil {
 			return err
 		}
-		imp.known[f] = append(imp.known[f], match{here: row.UID, flags: row.Flags})
+		imp.candidates[f] = append(imp.candidates[f], match{here: row.UID, flags: row.Flags})
 	}
 	return nil
 }

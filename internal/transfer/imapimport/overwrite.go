@@ -14,7 +14,7 @@ func (imp *folderImport) overwrite(ctx context.Context) error {
 		return nil
 	}
 	info, _ := imp.boxOf(imp.record)
-	if imp.untouched && imp.record.compared != 0 && imp.record.compared == info.ModSeq {
+	if imp.skipped && imp.record.compared != 0 && imp.record.compared == info.ModSeq {
 		return nil
 	}
 	need, known, err := imp.changedFlags(ctx)
@@ -28,7 +28,7 @@ func (imp *folderImport) overwrite(ctx context.Context) error {
 		return err
 	}
 	sameUIDs := imp.inOrder() || imp.Options.Exact && info.UIDValidity == imp.record.validity
-	if !sameUIDs || imp.missing {
+	if !sameUIDs || imp.incomplete {
 		return imp.State.saveCompared(imp.record, 0)
 	}
 	return imp.State.saveCompared(imp.record, info.ModSeq)

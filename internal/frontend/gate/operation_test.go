@@ -9,7 +9,7 @@ import (
 	"github.com/starling-mail/starling/mailbox"
 )
 
-// enter lets a visit enter for each of the users.
+// enter lets an operation enter for each of the users.
 func enter(t *testing.T, ctx context.Context, users ...string) {
 	t.Helper()
 	for _, user := range users {
@@ -22,10 +22,10 @@ func enter(t *testing.T, ctx context.Context, users ...string) {
 // logIn makes a whole login.
 func (s *site) logIn(t *testing.T, u mailbox.User, users ...string) {
 	t.Helper()
-	ctx, visit := s.Login(t.Context(), "")
-	defer visit.End()
+	ctx, operation := s.Login(t.Context(), "")
+	defer operation.End()
 	enter(t, ctx, users...)
-	visit.LoggedIn(u)
+	operation.LoggedIn(u)
 }
 
 // TestOnlyAgentPassesPause tries all pairs of agents.
@@ -48,25 +48,25 @@ func TestOnlyAgentPassesPause(t *testing.T) {
 
 func TestNilGateAdmitsEverybody(t *testing.T) {
 	var g *Gate
-	ctx, visit := g.Login(t.Context(), "")
+	ctx, operation := g.Login(t.Context(), "")
 	if err := EnterStore(ctx, "ada"); err != nil {
 		t.Error(err)
 	}
-	visit.LoggedIn(mailbox.User{})
-	visit.End()
+	operation.LoggedIn(mailbox.User{})
+	operation.End()
 }
 
-func TestVisitThatHasEnteredPassesPause(t *testing.T) {
+func TestOperationThatHasEnteredPassesPause(t *testing.T) {
 	inBubble(t, func(t *testing.T, s *site) {
-		ctx, visit := s.Delivery(t.Context())
+		ctx, operation := s.Delivery(t.Context())
 		enter(t, ctx, "ada")
 		s.Pause("ada", "id", "", time.Minute)
 		defer s.Resume("ada", "id")
 		enter(t, ctx, "ada")
-		visit.End()
+		operation.End()
 		enter(t, ctx, "bob")
-		if len(s.visits) > 0 {
-			t.Errorf("got the visits %v after the end", s.visits)
+		if len(s.operations) > 0 {
+			t.Errorf("got the operations %v after the end", s.operations)
 		}
 	})
 }
@@ -76,7 +76,7 @@ func TestSessionBelongsToLastUser(t *testing.T) {
 		inBubble(t, func(t *testing.T, s *site) {
 			s.logIn(t, mailbox.User{}, users...)
 			if len(s.Sessions("ada")) != min(len(users), 1) || len(s.Sessions("bob")) != 0 {
-				t.Errorf("after a visit for %q: got the sessions %v", users, s.sessions)
+				t.Errorf("after an operation for %q: got the sessions %v", users, s.sessions)
 			}
 		})
 	}

@@ -9,14 +9,14 @@ import (
 	"github.com/starling-mail/starling/mailbox"
 )
 
-// A Visit is one login, or the delivery to one recipient. The methods of a nil Visit do nothing.
-type Visit struct {
+// An Operation is one login, or the delivery to one recipient. The methods of a nil Operation do nothing.
+type Operation struct {
 	gate  *Gate
 	waits bool // for the end of a pause
 	agent string
 
 	// Guarded by gate.mu.
-	users []string // that the visit has entered for; the last one names the account
+	users []string // that the operation has entered for; the last one names the account
 	ended bool
 }
 
@@ -50,44 +50,44 @@ func InStore(err error) string {
 	return cause.user
 }
 
-type visitKey struct{}
+type operationKey struct{}
 
-// Login begins the visit of a login, and returns the context for Enter. agent is the name with which the
+// Login begins the operation of a login, and returns the context for Enter. agent is the name with which the
 // client logs in if it wants to act for another user, and otherwise empty.
-func (g *Gate) Login(ctx context.Context, agent string) (context.Context, *Visit) {
-	return g.begin(ctx, &Visit{gate: g, waits: true, agent: agent})
+func (g *Gate) Login(ctx context.Context, agent string) (context.Context, *Operation) {
+	return g.begin(ctx, &Operation{gate: g, waits: true, agent: agent})
 }
 
-// Delivery begins the visit of a delivery, and returns the context for Enter. It does not wait for a
+// Delivery begins the operation of a delivery, and returns the context for Enter. It does not wait for a
 // paused user, since the other recipients of the mail would wait too.
-func (g *Gate) Delivery(ctx context.Context) (context.Context, *Visit) {
-	return g.begin(ctx, &Visit{gate: g})
+func (g *Gate) Delivery(ctx context.Context) (context.Context, *Operation) {
+	return g.begin(ctx, &Operation{gate: g})
 }
 
-func (g *Gate) begin(ctx context.Context, v *Visit) (context.Context, *Visit) {
+func (g *Gate) begin(ctx context.Context, op *Operation) (context.Context, *Operation) {
 	if g == nil {
 		return ctx, nil
 	}
-	return context.WithValue(ctx, visitKey{}, v), v
+	return context.WithValue(ctx, operationKey{}, op), op
 }
 
-// Enter returns when the visit in ctx may use the mail of a user. The user's route then stays the same
-// until the visit ends. Without a visit, Enter does nothing. The error is of kind Unavailable.
+// Enter returns when the operation in ctx may use the mail of a user. The user's route then stays the same
+// until the operation ends. Without an operation, Enter does nothing. The error is of kind Unavailable.
 func Enter(ctx context.Context, user string) error {
-	v, ok := ctx.Value(visitKey{}).(*Visit)
+	op, ok := ctx.Value(operationKey{}).(*Operation)
 	if !ok {
 		return nil
 	}
-	if err := v.gate.Known(ctx); err != nil {
+	if err := op.gate.Known(ctx); err != nil {
 		return err
 	}
 	var timeout <-chan time.Time
 	for {
-		retry := v.tryEnter(user)
+		retry := op.tryEnter(user)
 		if retry == nil {
 			return nil
 		}
-		if !v.waits {
+		if !op.waits {
 			return ErrPaused
 		}
 		if timeout == nil {
@@ -118,63 +118,63 @@ func EnterStore(ctx context.Context, user string) error {
 	if err := Enter(ctx, user); err != nil {
 		return err
 	}
-	v, ok := ctx.Value(visitKey{}).(*Visit)
-	if ok && v.gate.routes.LeftStore(user) { // the client has used an alias or a certificate
+	op, ok := ctx.Value(operationKey{}).(*Operation)
+	if ok && op.gate.routes.LeftStore(user) { // the client has used an alias or a certificate
 		return errLeft
 	}
 	return nil
 }
 
-// tryEnter returns nil if the visit has entered, or else a channel that closes when it should try again.
-func (v *Visit) tryEnter(user string) <-chan struct{} {
-	g := v.gate
+// tryEnter returns nil if the operation has entered, or else a channel that closes when it should try again.
+func (op *Operation) tryEnter(user string) <-chan struct{} {
+	g := op.gate
 	g.mu.Lock()
 	defer g.mu.Unlock()
-	if v.ended {
+	if op.ended {
 		return nil
 	}
-	if i := slices.Index(v.users, user); i >= 0 {
-		v.users = append(slices.Delete(v.users, i, i+1), user)
+	if i := slices.Index(op.users, user); i >= 0 {
+		op.users = append(slices.Delete(op.users, i, i+1), user)
 		return nil
 	}
-	if p := g.pauses[user]; p != nil && (v.agent == "" || v.agent != p.agent) {
+	if p := g.pauses[user]; p != nil && (op.agent == "" || op.agent != p.agent) {
 		return p.done
 	}
 	// With the lock, so that a switch which outlasts the pause leaves no gap.
 	if switching := g.routes.Switching(user); switching != nil {
 		return switching
 	}
-	v.users = append(v.users, user)
-	g.visits[user]++
+	op.users = append(op.users, user)
+	g.operations[user]++
 	return nil
 }
 
-// LoggedIn records that the visit's login has succeeded.
-func (v *Visit) LoggedIn(u mailbox.User) {
-	if v == nil {
+// LoggedIn records that the operation's login has succeeded.
+func (op *Operation) LoggedIn(u mailbox.User) {
+	if op == nil {
 		return
 	}
-	v.gate.mu.Lock()
-	defer v.gate.mu.Unlock()
-	if len(v.users) > 0 {
-		v.gate.addSession(v.users[len(v.users)-1], Session{Name: u.Name, Account: u.Account})
+	op.gate.mu.Lock()
+	defer op.gate.mu.Unlock()
+	if len(op.users) > 0 {
+		op.gate.addSession(op.users[len(op.users)-1], Session{Name: u.Name, Account: u.Account})
 	}
 }
 
-// End ends the visit. Further calls do nothing.
-func (v *Visit) End() {
-	if v == nil {
+// End ends the operation. Further calls do nothing.
+func (op *Operation) End() {
+	if op == nil {
 		return
 	}
-	g := v.gate
+	g := op.gate
 	g.mu.Lock()
 	defer g.mu.Unlock()
-	for _, user := range v.users {
-		g.visits[user]--
-		if g.visits[user] == 0 {
-			delete(g.visits, user)
+	for _, user := range op.users {
+		g.operations[user]--
+		if g.operations[user] == 0 {
+			delete(g.operations, user)
 		}
 	}
-	v.users = nil
-	v.ended = true
+	op.users = nil
+	op.ended = true
 }
