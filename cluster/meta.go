@@ -26,7 +26,7 @@ const (
 	interestFlag
 	requestsFlag
 	batchFlag
-	quietFlag // always set, for nodes of 0.15.0
+	quietFlag // always set, as by all nodes since 0.16.0
 	messagesFlag
 	saysClosedFlag // likewise
 	closedFlag
@@ -34,7 +34,7 @@ const (
 
 // The second byte of flags.
 const (
-	packetsFlag = 1 << iota // always set, for nodes of 0.15.0
+	packetsFlag = 1 << iota // always set, as by all nodes since 0.16.0
 	listenersFlag
 )
 

@@ -42,7 +42,7 @@ func (a *app) originOf(name string) string {
 	if a.sieveScripts() == nil {
 		return ""
 	}
-	origin, _ := do(a, admin.Origin{User: name}) // the user may not exist, or the server be older
+	origin, _ := do(a, admin.Origin{User: name}) // the user may not exist
 	return origin
 }
 
@@ -54,7 +54,7 @@ func (a *app) setAsideLeftScripts() error {
 		return nil
 	}
 	left, err := do(a, admin.LeftScripts{})
-	if mailbox.KindOf(err) == mailbox.Cannot { // the server is older, or has no store
+	if mailbox.KindOf(err) == mailbox.Cannot { // the server has no store
 		return nil
 	}
 	if err != nil || len(left) == 0 {

@@ -63,7 +63,7 @@ command failed; 2 wrong usage.`,
 			if check {
 				return usageErrorf("--check needs a USER")
 			}
-			return a.whoClients("")
+			return a.whoClients()
 		},
 	})
 	cmd.Flags().BoolVar(&check, "check", false,
@@ -71,18 +71,15 @@ command failed; 2 wrong usage.`,
 	return cmd
 }
 
-// whoClients prints the clients of a user, or of all users.
-func (a *app) whoClients(user string) error {
+// whoClients prints the clients of all users.
+func (a *app) whoClients() error {
 	found := whoResult{Connections: []admin.Connection{}}
-	err := each(a, admin.ListConnections{Selection: admin.Selection{User: user}}, func(i admin.ConnectionItem) {
+	err := each(a, admin.ListConnections{}, func(i admin.ConnectionItem) {
 		if i.Connection != nil {
 			found.Connections = append(found.Connections, *i.Connection)
 		}
 		found.Unanswered = append(found.Unanswered, i.Unanswered...)
 	})
-	if err == nil && len(found.Connections) == 0 {
-		err = a.checkUser(user)
-	}
 	if err != nil {
 		return err
 	}

@@ -10,19 +10,11 @@ import (
 
 	"github.com/starling-mail/starling/internal/admin"
 	"github.com/starling-mail/starling/internal/base/display"
-	"github.com/starling-mail/starling/mailbox"
 )
 
 // whoUser is "imapd who USER".
 func (a *app) whoUser(name string, check bool) error {
 	report, err := do(a, admin.ReportUser{User: name, Check: check})
-	if mailbox.KindOf(err) == mailbox.Cannot { // the running server may be older than this program
-		if err := a.whoClients(name); err != nil {
-			return err
-		}
-		_, err = fmt.Fprintf(a.stderr, "only the clients are shown: %v\n", err)
-		return err
-	}
 	if err == nil && len(report.Connections) == 0 && report.Backend.Upstream == "" {
 		err = a.checkUser(name)
 	}

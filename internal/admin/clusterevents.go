@@ -19,7 +19,7 @@ type Events struct {
 	Receivers  []Receiver   `json:"receivers,omitempty"`
 	Dead       []HomedEvent `json:"dead,omitempty"`
 	Errors     []string     `json:"errors,omitempty"` // of databases whose rows are missing
-	Unanswered []string     `json:"-"`                // nodes, including those of 0.15.0
+	Unanswered []string     `json:"-"`                // nodes
 }
 
 // A Receiver is a durable group in one database.

@@ -35,7 +35,7 @@ func (s *Server) compareClocks() {
 	clocks := slices.Concat(nodemsg.AskAll(nodes, func(node string) []status.PeerClock {
 		asked := time.Now()
 		reply, err := s.connections.AskNode(ctx, node, connections.Request{Action: connections.ReadClock})
-		if err != nil { // nodes of 0.15.0 refuse
+		if err != nil {
 			return nil
 		}
 		return []status.PeerClock{status.NewPeerClock(node, reply.Time, asked, time.Now())}

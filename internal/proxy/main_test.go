@@ -38,7 +38,8 @@ func start(t *testing.T, keys string, lookup source.Backend) *testProxy {
 	}
 	c, err := config.Parse("", []byte(text+"[[upstream]]\nname = 'mail'\nusers = ['*']\n"+keys))
 	must(t, err)
-	src := source.NewSource(source.SourceOptions{Name: "places", Backend: lookup, Timeout: time.Minute, Connections: 2, Remember: time.Minute, Size: 100})
+	src := source.NewSource(source.SourceOptions{Name: "places", Backend: lookup, Timeout: time.Minute, Connections: 2, Remember: time.Minute, Size: 100,
+		Serves: func(string) bool { return false }})
 	p := New(Options{Config: func() *config.Config { return c }, Names: names(t), Sources: source.NewSet(source.Options{Sources: []*source.Source{src}})})
 	o, err := p.StoreOptions(c)
 	must(t, err)

@@ -203,7 +203,7 @@ func (c *Cluster) sumEnded(ctx context.Context, r Request) (out admin.Ended, err
 	return out, err
 }
 
-// Loads implements balance.Cluster. Nodes that do not answer, such as older ones, do not count.
+// Loads implements balance.Cluster. Nodes that do not answer do not count.
 func (c *Cluster) Loads(ctx context.Context) balance.Loads {
 	loads := map[string]NodeLoad{}
 	c.Each(ctx, Request{Action: ReleaseClients}, func(node string, r Reply) {

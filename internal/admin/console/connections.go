@@ -109,8 +109,7 @@ func (v *request) connectionSubject(user string) (string, error) {
 	return c.User + " from " + c.Address + " (" + program + ", session " + id + ")", nil
 }
 
-// endConnection ends the connection that connectionSubject has checked. It leaves out the user, because
-// nodes of 0.15.0 would then disconnect all clients of a pool's user.
+// endConnection ends the connection that connectionSubject has checked.
 func (v *request) endConnection() (string, error) {
 	ended, err := do(v, admin.Disconnect{Selection: admin.Selection{LoginID: v.field("id")}})
 	return endedText(ended), err

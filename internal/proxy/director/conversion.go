@@ -6,8 +6,8 @@ import (
 	"github.com/starling-mail/starling/internal/proxy/placement"
 )
 
-// Release 0.7.0 has recorded each migration in the Decision on its user. Such decisions are in files, and come
-// from nodes of 0.15.0. They become placement records here, and nothing else reads Decision.Migration.
+// Release 0.7.0 has recorded each migration in the Decision on its user. Such decisions are in files, from
+// which nodes also send them. They become placement records here, and nothing else reads Decision.Migration.
 
 // ConvertMigrations adds the migrations in all decisions to a table. After an error they count too, but are
 // not saved.
@@ -26,7 +26,7 @@ func convertMigrations(table *placement.Table, list []Decision) (moved []placeme
 		}
 		r := decision.asRecord()
 		known := table.Of(r.User)
-		// 0.15.0 copies the migration into each later move within a pool, also if it is long outdated.
+		// Releases up to 0.15.0 have copied the migration into each later move within a pool, even an outdated one.
 		isOfLaterRelease := known.Switch != "" || len(known.Names) > 0
 		if isOfLaterRelease || !r.At.After(known.At) {
 			continue
@@ -50,7 +50,7 @@ func (d Decision) asRecord() placement.Record {
 		At:        d.At,
 		By:        d.By,
 	}
-	if r.Place == "" { // 0.15.0 takes such a record for a dropped one, unless the decision is later
+	if r.Place == "" { // as nodes of 0.16.0 have converted it, so that all have the same record
 		r.At = r.At.Add(-1)
 	}
 	return r

@@ -95,7 +95,7 @@ func TestConvertedMigrations(t *testing.T) {
 	}
 }
 
-// TestConversionKeepsLaterRecord: a node of 0.15.0 can send a new move together with an old migration.
+// TestConversionKeepsLaterRecord: a stored decision can have a new move together with an old migration.
 func TestConversionKeepsLaterRecord(t *testing.T) {
 	d := mustNew(t, Options{Settings: Settings{Lease: lease}})
 	_, err := d.Place(t.Context(), placement.Record{User: "ada", Place: "new", Switch: "1", Migration: done})

@@ -356,12 +356,6 @@ func (c *core) count(l *link, t task, v vote) {
 	if u.round != t.round {
 		return
 	}
-	isOlderVoter := u.wanted && t.kind != askConsent && v.kind == none
-	if isOlderVoter {
-		t.kind = askConsent
-		l.queue = append(l.queue, t)
-		return
-	}
 	u.answered |= l.bit
 	switch v.kind {
 	case yes:

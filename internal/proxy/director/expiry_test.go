@@ -154,17 +154,6 @@ func TestNoEarlyExpiry(t *testing.T) {
 	}
 }
 
-// TestOlderVoter: it consents too, although it does not know the first question.
-func TestOlderVoter(t *testing.T) {
-	inBubble(t, 0, func(t *testing.T, n *network) {
-		n.older = "n2"
-		d := n.startAll("n1", "n2", "n3")[0]
-		n.kill("n3")
-		elapse(lease)
-		holdWithin(t, movePause/10, d, "ada")
-	})
-}
-
 // TestOutdatedSubstitute: a voter that has missed an early expiry still gives its consent, so that the user
 // survives the loss of another voter.
 func TestOutdatedSubstitute(t *testing.T) {

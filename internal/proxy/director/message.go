@@ -19,10 +19,9 @@ type question struct {
 const (
 	askConsent byte = iota + 1
 	askRelease
-	askServer            // which server is the user on?
-	askConsentUnlessKept // askConsent, unless the user has not expired on another server
-	askKeep              // the server has served the user; with server 0, the last one has failed for the user
-	// Voters of 0.15.0 answer the next kinds with none.
+	askServer                // which server is the user on?
+	askConsentUnlessKept     // askConsent, unless the user has not expired on another server
+	askKeep                  // the server has served the user; with server 0, the last one has failed for the user
 	askConsentUnlessOutdated // askConsent, unless another server has served the user since this one
 	askOutdated              // has another server done so?
 	askPrevious              // the server has served the user before the one to which the voter has consented

@@ -27,8 +27,6 @@ type network struct {
 	settings map[string]Settings // of each node, also after its end
 	// tamper, if set, may change a request for votes and returns a function that changes the reply.
 	tamper func(*request) func(*reply)
-	// older is a node whose voter knows only the questions of 0.15.0.
-	older string
 
 	mu        sync.Mutex
 	r         *rand.Rand
@@ -240,9 +238,6 @@ func (p peers) Ask(ctx context.Context, to string, b []byte) ([]byte, error) {
 }
 
 func (p peers) deliver(d *Director, b []byte) ([]byte, error) {
-	if b[0] == nodemsg.Votes && d.self == p.older {
-		b = withUnknownKinds(b)
-	}
 	if p.tamper == nil || b[0] != nodemsg.Votes {
 		return d.Answer(context.Background(), p.self, b)
 	}
@@ -256,17 +251,6 @@ func (p peers) deliver(d *Director, b []byte) ([]byte, error) {
 		return nil, &mailbox.Error{Kind: mailbox.Unavailable, Err: err}
 	}
 	return r.bytes(), nil
-}
-
-// withUnknownKinds returns a request for votes as a voter of 0.15.0 understands it.
-func withUnknownKinds(b []byte) []byte {
-	q, _ := parseRequest(b)
-	for i := range q.questions {
-		if q.questions[i].kind > askKeep {
-			q.questions[i].kind = 0
-		}
-	}
-	return q.bytes()
 }
 
 // elapse lets fake time pass, and waits for its effects.

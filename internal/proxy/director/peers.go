@@ -50,8 +50,7 @@ func answerError(kind mailbox.Kind, err error) error {
 	return &mailbox.Error{Kind: kind, Op: "answer", Err: err}
 }
 
-// answerVotes lets the voter answer a request. All errors are of kind Unavailable: after any other
-// kind, a node of 0.15.0 would ask again without its terms.
+// answerVotes lets the voter answer a request. All errors are of kind Unavailable.
 func (d *Director) answerVotes(b []byte) ([]byte, error) {
 	q, err := parseRequest(b)
 	if err != nil {

@@ -11,7 +11,7 @@ import (
 )
 
 // refusing begins the key of the decision about the LMTP server with an address. Nodes make this decision
-// themselves. Older ones pass it on without reading it.
+// themselves.
 const refusing = "refusing "
 
 // dismissed is the value of that decision after an administrator has ended it.

@@ -294,9 +294,6 @@ func (s *simulation) randomEvents() {
 	}
 	s.lossy = true
 	s.slowWrites.Store(true)
-	if s.seed%4 >= 2 {
-		s.older = "n4"
-	}
 	for _, name := range names {
 		s.configure(name, voters(lists[r.IntN(len(lists))]...))
 		s.start(name)

@@ -39,7 +39,7 @@ type report struct {
 	Unanswered map[uint64][]uint64 `json:"unanswered,omitempty"`
 	// Vacated has the time for which each server still counts as vacated.
 	Vacated map[uint64]time.Duration `json:"vacated,omitempty"`
-	// Failovers has those among Waiting. It is never nil, or nodes of 0.15.0 would move further users.
+	// Failovers has those among Waiting.
 	Failovers []failover `json:"failovers"`
 	// Staying has the servers of the users whose move waits for their work on this node.
 	Staying map[uint64]uint64 `json:"staying,omitempty"`

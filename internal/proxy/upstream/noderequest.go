@@ -33,7 +33,7 @@ func (s *Store) Answer(_ context.Context, from string, request []byte) ([]byte, 
 // the lower values, which had other meanings.
 const needRoom = 3
 
-// roomPadding has no content, but nodes of 0.15.0 refuse a request without it.
+// roomPadding has no content, but nodes of 0.16.0 reject a request without it.
 const roomPadding = 32
 
 // roomMaker returns the connpool.Options.MakeRoom of a backend. It does not wait for slow nodes once one
