@@ -123,7 +123,7 @@ func fillAccount(s *testSite) {
 	const text = "Subject: hello\r\n\r\ntext\r\n"
 	for _, box := range []string{"INBOX", "Work"} {
 		for _, flags := range []string{"", "", `\Deleted`} {
-			ada.succeed(s.t, fmt.Sprintf("APPEND %s (%s) {%d+}\r\n%s", box, flags, len(text), text))
+			ada.succeed(s.t, "APPEND %s (%s) {%d+}\r\n%s", box, flags, len(text), text)
 		}
 	}
 	ada.succeed(s.t, "SELECT INBOX") // takes \Recent, as the writing client would
@@ -136,23 +136,13 @@ func describeAccount(s *testSite) string {
 	defer ada.Close()
 	text := ada.succeed(s.t, `LIST "" * RETURN (SUBSCRIBED)`) + ada.succeed(s.t, "GETQUOTAROOT INBOX")
 	for _, box := range []string{"INBOX", "Work"} {
-		text += ada.succeed(s.t, "STATUS "+box+" (MESSAGES RECENT UIDNEXT UIDVALIDITY)")
-		text += ada.succeed(s.t, "GETACL "+box)
-		text += ada.succeed(s.t, "GETMETADATA "+box+" /private/comment")
-		ada.succeed(s.t, "EXAMINE "+box)
+		text += ada.succeed(s.t, "STATUS %s (MESSAGES RECENT UIDNEXT UIDVALIDITY)", box)
+		text += ada.succeed(s.t, "GETACL %s", box)
+		text += ada.succeed(s.t, "GETMETADATA %s /private/comment", box)
+		ada.succeed(s.t, "EXAMINE %s", box)
 		text += ada.succeed(s.t, "FETCH 1:* (UID FLAGS)")
 	}
 	return text
-}
-
-// succeed returns the untagged responses to a command that must not fail.
-func (c *mailClient) succeed(t *testing.T, command string) string {
-	t.Helper()
-	untagged, ok := c.do("%s", command)
-	if !ok {
-		t.Fatalf("%s has failed", command)
-	}
-	return untagged
 }
 
 // issue returns a new app password.

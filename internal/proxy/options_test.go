@@ -159,7 +159,7 @@ func TestTuningEndsNoSession(t *testing.T) {
 
 // TestReloadOfRelay changes each key in turn. Only the mode, the backend and the access end sessions.
 func TestReloadOfRelay(t *testing.T) {
-	ending := strings.Fields(`name address mode lookup servers tls ca_file server_name keep_separator strip_domain
+	ending := strings.Fields(`app_passwords name address mode lookup servers tls ca_file server_name keep_separator strip_domain
 		identities tokens forward_address`)
 	restarting := strings.Fields("idle prefer_notify compress")
 	before := config.Upstream{Name: "a", Mode: config.ModeRelay, Users: []string{"*"}}

@@ -10,7 +10,7 @@ import (
 // TestSubmittedMailIsLogged: only accepted mail and accepted recipients count.
 func TestSubmittedMailIsLogged(t *testing.T) {
 	f := newFake(t, "220 x\n", map[string]string{
-		"EHLO": "250-x\n250 AUTH PLAIN\n", "AUTH": "235 in\n", "MAIL": "250 OK\n", "NOOP": "250 OK\n",
+		"EHLO": "250-x\n250-CHUNKING\n250 AUTH PLAIN\n", "AUTH": "235 in\n", "MAIL": "250 OK\n", "NOOP": "250 OK\n",
 		"RCPT TO:<good": "250 OK\n", "RCPT TO:<bad": "550 no\n",
 		"DATA": "354 go\n", "refused": "452 full\n", "chunk": "250 more\n", "accepted": "250 queued as 4711\n",
 	})

@@ -164,8 +164,8 @@ func (imp *accountImport) warn(format string, args ...any) {
 	}
 }
 
-// doubt gives a warning, and counts a problem that may have hidden mail.
-func (imp *accountImport) doubt(format string, args ...any) {
+// warnIncomplete gives a warning, and counts a problem that may have hidden mail.
+func (imp *accountImport) warnIncomplete(format string, args ...any) {
 	imp.result.Doubts++
 	imp.warn(format, args...)
 }
@@ -276,7 +276,7 @@ func (imp *accountImport) importFolder(ctx context.Context, f *folder, at target
 	if hidden && f.name == mailbox.Inbox {
 		advice = lacksRights
 	}
-	current.doubt("not imported: %v%s", err, advice)
+	current.warnIncomplete("not imported: %v%s", err, advice)
 	imp.result.Report = append(imp.result.Report, current.count)
 	return nil
 }
