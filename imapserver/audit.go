@@ -3,6 +3,8 @@ package imapserver
 import (
 	"sync"
 
+	"github.com/rs/zerolog"
+
 	"github.com/starling-mail/starling/internal/mailstore"
 	"github.com/starling-mail/starling/mailbox"
 )
@@ -45,16 +47,25 @@ func (c *conn) logOpened(box *mailstore.Info, owner string) {
 	if box.Account == c.user.Account || !c.srv.opened.add(&c.client, box.ID) {
 		return
 	}
+	name := box.Name
 	if owner == "" {
 		owner = c.access().ownerOf(box)
+		name = c.access().locationOf(box).name
 	}
-	c.log(c.srv.opts.Log.Info()).Str("session", c.srv.loginID(c.number)).
-		Str("owner", owner).Str("mailbox", box.Name).Msg("shared mailbox opened")
+	c.logAccess(owner, name).Msg("shared mailbox opened")
 }
 
 // logRightsChange logs that the client has given a user or group these rights on a mailbox, which may be none.
 func (c *conn) logRightsChange(box *mailstore.Info, grantee string, rights mailbox.Rights) {
-	c.log(c.srv.opts.Log.Info()).Str("session", c.srv.loginID(c.number)).
-		Str("owner", c.access().ownerOf(box)).Str("mailbox", box.Name).
-		Str("grantee", grantee).Stringer("rights", rights).Msg("rights changed")
+	line := c.logAccess(c.access().ownerOf(box), c.access().locationOf(box).name)
+	line.Str("grantee", grantee).Stringer("rights", rights).Msg("rights changed")
+}
+
+// logAccess begins a line about the mailbox that has this name for its owner.
+func (c *conn) logAccess(owner, name string) *zerolog.Event {
+	line := c.log(c.srv.opts.Log.Info()).Str("session", c.srv.loginID(c.number))
+	if agent := c.agentName(); agent != "" {
+		line = line.Str("authcid", agent)
+	}
+	return line.Str("owner", owner).Str("mailbox", name)
 }

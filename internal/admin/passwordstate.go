@@ -80,7 +80,13 @@ func (s *Service) checkNewPassword(ctx context.Context, name string, overrideSou
 	if err != nil || u.HasPassword() {
 		return err
 	}
-	return PasswordState{User: u.Name, SourcePassword: s.sourcePassword(ctx, u.Name)}.CheckNewPassword()
+	p, err := s.Sources.PasswordOf(ctx, u.Name, true)
+	if err != nil {
+		const format = `the login source %s has failed, and may have the password of %s: try again later, or use ` +
+			`"imapd user passwd --override-source"`
+		return &mailbox.Error{Kind: mailbox.Unavailable, Op: "set password", Text: fmt.Sprintf(format, p.Source, u.Name), Err: err}
+	}
+	return PasswordState{User: u.Name, SourcePassword: p}.CheckNewPassword()
 }
 
 // CheckNewPassword returns an error if a password in the store would replace one in a login source.

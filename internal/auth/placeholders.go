@@ -14,7 +14,7 @@ var (
 	// nullMark matches NULL as mysql, PostgreSQL's COPY, graphical SQL clients and Python print it.
 	nullMark = lazy.Regexp(`^(NULL|\\N|None|[(<\[](?i:null)[)>\]])$`)
 	// lockMark matches the texts with which administrators lock a password.
-	lockMark = lazy.Regexp(`^(\*(LK|NP|LOCKED)\*.*|[!*]+|x|DISABLED|LOCKED)$`)
+	lockMark = lazy.Regexp(`^(\*(LK|NP|LOCKED)\*.*|\*+(\$\w+\$|\{[\w.-]+\}).+|[!*]+|x|DISABLED|LOCKED)$`)
 )
 
 // IsNull reports whether a text stands for a missing value.

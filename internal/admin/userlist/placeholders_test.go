@@ -48,7 +48,7 @@ func TestPlaceholders(t *testing.T) {
 		{passwordColumn, append(nulls, "null"), "", "null"},
 		{hashColumn, nulls, "", "null"},
 		{passwdFile, nulls, "", "null"},
-		{passwordColumn, []string{"!", "!!", "!*", "x", "*LK*", "*LK*old", "*NP*", "LOCKED"}, "error", "error"},
+		{passwordColumn, []string{"!", "!!", "!*", "x", "*LK*", "*LK*old", "*NP*", "LOCKED", "*$1$salt$hash", "*" + shaHash}, "error", "error"},
 		{passwordColumn, []string{"*", "********"}, "", ""},
 		{hashColumn, []string{"x", "*", "*LK*"}, "error", "error"},
 		{hashColumn, []string{"!", "!!"}, "locked", "locked"},
