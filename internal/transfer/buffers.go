@@ -6,7 +6,7 @@ import (
 	"sync"
 )
 
-// An import reads each message twice. New buffers for each would cost more than its hash.
+// New buffers for each message would cost more than its hash.
 
 const bufferSize = 32 << 10
 

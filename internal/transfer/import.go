@@ -396,6 +396,7 @@ func (im *importer) flush(ctx context.Context) error {
 	}
 	im.count.Found += len(im.batch)
 	im.count.Imported += len(im.batch)
+	clear(im.batch) // frees the texts
 	im.batch, im.bytes = im.batch[:0], 0
 	return nil
 }
@@ -422,12 +423,12 @@ func (im *importer) messages() iter.Seq2[Message, error] {
 				m.UID, next = ask, ask
 			}
 			next++
-			r, err := item.Open()
+			r, err := item.body()
 			if err != nil {
 				yield(Message{}, err)
 				return
 			}
-			m.Body = newWholeReader(r, item)
+			m.Body = r
 			more := yield(m, nil)
 			r.Close()
 			if !more {

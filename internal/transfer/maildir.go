@@ -150,7 +150,7 @@ func maildirItem(f maildirFile, keywords maildirKeywordList) (Item, error) {
 		return item, err
 	}
 	defer r.Close()
-	item.Sum, item.Size, err = hashOf(r)
+	err = item.read(r)
 	item.Key = item.File + "/" + item.Sum // some programs use a name again for another message
 	return item, err
 }

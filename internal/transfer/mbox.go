@@ -126,7 +126,7 @@ func (m mboxFile) item(file io.ReaderAt, e mboxEntry, index *mozillaIndex) (Item
 	}
 	item.Flags = mailbox.NewFlags(r.meta.flags...)
 	item.Received = m.received(e, &r.meta)
-	item.Sum, item.Size, err = hashOf(newCRLFReader(buffers.add(r)))
+	err = item.read(newCRLFReader(buffers.add(r)))
 	item.Open = func() (io.ReadCloser, error) { return m.message(e) }
 	return item, err
 }

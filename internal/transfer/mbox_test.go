@@ -247,12 +247,14 @@ func TestTextFiles(t *testing.T) {
 	}
 }
 
-// TestMboxChangesMeanwhile changes the mbox file after the import has found its messages, and
-// before it reads them. The import must not store wrong text, and the next run must import all
+// TestMboxChangesMeanwhile changes the mbox file after the import has found its large messages, and
+// before it reads them again. The import must not store wrong text, and the next run must import all
 // messages.
 func TestMboxChangesMeanwhile(t *testing.T) {
 	path := filepath.Join(t.TempDir(), "mbox")
-	const one, two = "From a Fri Jan  2 03:04:05 2015\nA: 1\n\n1\n\n", "From a Fri Jan  2 03:04:05 2015\nA: 2\n\n2\n\n"
+	text := strings.Repeat("a line of text\n", maxInMemory/10) + "\n"
+	one := "From a Fri Jan  2 03:04:05 2015\nA: 1\n\n" + text
+	two := "From a Fri Jan  2 03:04:05 2015\nA: 2\n\n" + text
 	for _, after := range []string{two + one, two} {
 		writeFiles(t, filepath.Dir(path), map[string]string{"mbox": one + two})
 		s, journals := newMemStore(t), t.TempDir()

@@ -92,7 +92,7 @@ func (f messageFile) item(flags []imap.Flag) (Item, error) {
 		return item, err
 	}
 	defer m.Close()
-	item.Sum, item.Size, err = hashOf(newCRLFReader(m))
+	err = item.read(newCRLFReader(m))
 	if err != nil {
 		return item, err
 	}

@@ -67,6 +67,8 @@ type Item struct {
 	File string
 	// Open opens the message. Its lines end in CRLF.
 	Open func() (io.ReadCloser, error)
+
+	text []byte // the message as it was hashed; nil if it is too large to stay in memory
 }
 
 // Options select how to read a Source.
