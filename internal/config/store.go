@@ -173,7 +173,8 @@ type S3 struct {
 	// A PEM file with the CAs that are trusted to sign the server's certificate. If it is empty,
 	// the system's CAs are used.
 	CAFile string `toml:"ca_file" path:"yes"`
-	// The size of the parts in which messages are uploaded. Each part is buffered in memory.
+	// The size of the parts in which messages are uploaded. Up to eight uploads keep a part in memory, and
+	// further ones in a file in `server.data_dir`.
 	PartSize Size `toml:"part_size" default:"8MiB" min:"5MiB" max:"1GiB"`
 	// The size of the parts in which messages are downloaded. For clients that fetch messages in pieces,
 	// up to 32 parts stay in memory for ten seconds.

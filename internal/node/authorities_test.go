@@ -50,7 +50,7 @@ func TestRenewedAuthorities(t *testing.T) {
 	o := c.Store.S3
 	o.Endpoint, o.Bucket, o.Region, o.CAFile = strings.TrimPrefix(srv.URL, "https://"), "mail", "us-east-1", file
 	o.AccessKey, o.SecretKey, o.Retries = "a", "s", 3 // a TLS handshake has only five seconds
-	objects, err := openS3(t.Context(), &o, zerolog.Nop())
+	objects, err := openS3(t.Context(), &o, t.TempDir(), zerolog.Nop())
 	if err != nil {
 		t.Fatal(err)
 	}

@@ -31,7 +31,11 @@ func openBlobs(ctx context.Context, c *config.Config, subdir string, log zerolog
 		if subdir != "" {
 			o.Prefix += subdir + "/"
 		}
-		return openS3(ctx, &o, log)
+		temporary, err := makeTempDir(c)
+		if err != nil {
+			return nil, err
+		}
+		return openS3(ctx, &o, temporary, log)
 	}
 	dir := cmp.Or(c.Store.Postgres.Blobs, filepath.Join(c.Server.DataDir, "blobs"))
 	dir = filepath.Join(dir, subdir)
@@ -105,13 +109,14 @@ func blobWriter(dataDir string) (string, error) {
 	return hex.EncodeToString(sum[:8]), nil
 }
 
-func openS3(ctx context.Context, c *config.S3, log zerolog.Logger) (blob.Store, error) {
+func openS3(ctx context.Context, c *config.S3, tempDir string, log zerolog.Logger) (blob.Store, error) {
 	roots, err := cafile.Load(c.CAFile)
 	if err != nil {
 		return nil, fmt.Errorf("store.s3.ca_file: %w", err)
 	}
 	o := s3Options(c)
 	o.RootCAs, o.RootsFile = roots, c.CAFile
+	o.TempDir = tempDir
 	o.Log = log
 	store, err := s3.Open(ctx, o)
 	if err != nil {

@@ -28,7 +28,10 @@ type Options struct {
 	RootsFile string            // if set, the file of RootCAs, which is read again when it changes
 	Transport http.RoundTripper // default: a new one with RootCAs and Connections
 
-	PartSize int // size of the parts of an upload, which are sent from memory; default 8 MiB, at least 5 MiB
+	// TempDir is for the parts of uploads beyond MaxInMemory; default: the system's directory for temporary files.
+	TempDir string
+
+	PartSize int // size of the parts of an upload; default 8 MiB, at least 5 MiB
 	Chunk    int // number of bytes that one request reads; default 1 MiB
 	// Timeout limits a request without progress. For reading and deleting it limits all attempts
 	// together. Default 30 seconds.

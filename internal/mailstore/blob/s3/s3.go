@@ -31,7 +31,7 @@ import (
 type Store struct {
 	o       Options
 	core    minio.Core
-	buffers sync.Pool // of *[]byte, PartSize long
+	buffers partBuffers
 
 	mu   sync.Mutex
 	open map[blob.ID]*holding
@@ -53,7 +53,8 @@ func Open(ctx context.Context, o Options) (*Store, error) {
 func openWithRoleAt(ctx context.Context, o Options, roleURL string) (*Store, error) {
 	const op = "open blobs"
 	s := &Store{o: o.withDefaults(), open: make(map[blob.ID]*holding)}
-	s.buffers.New = func() any { return new(make([]byte, s.o.PartSize)) }
+	s.buffers.size = int64(s.o.PartSize)
+	s.buffers.dir = s.o.TempDir
 	creds := credentials.NewStaticV4(o.AccessKey, o.SecretKey, "")
 	var transport http.RoundTripper = verified{timed{s.o.Transport, s.o.Timeout}}
 	if o.AccessKey == "" && o.SecretKey == "" {
@@ -105,17 +106,17 @@ func (s *Store) Put(ctx context.Context, id blob.ID, r io.Reader) (int64, error)
 	if err := ctx.Err(); err != nil {
 		return 0, failure(op, err)
 	}
-	buf := s.buffers.Get().(*[]byte)
-	defer s.buffers.Put(buf)
+	p := s.buffers.get()
+	defer s.buffers.release(p)
 	src := &source{r: r}
-	n, err := io.ReadFull(src, *buf)
-	switch {
-	case src.failed():
-		return 0, src.err
-	case err != nil: // r has ended within the buffer
-		err = s.putWhole(ctx, id, (*buf)[:n])
-	default:
-		err = s.putParts(ctx, id, *buf, src)
+	if err := p.fill(src); err != nil {
+		return 0, err
+	}
+	var err error
+	if p.Size() < int64(s.o.PartSize) {
+		err = s.putWhole(ctx, id, p)
+	} else {
+		err = s.putParts(ctx, id, p, src)
 	}
 	if err == nil {
 		return src.n, nil

@@ -1,10 +1,7 @@
 package s3
 
 import (
-	"bytes"
 	"context"
-	"crypto/sha256"
-	"encoding/hex"
 	"io"
 
 	"github.com/minio/minio-go/v7"
@@ -17,16 +14,16 @@ import (
 // Google's answers contain no sizes.
 
 // putWhole stores a blob by one request.
-func (s *Store) putWhole(ctx context.Context, id blob.ID, body []byte) error {
-	_, err := s.core.PutObject(ctx, s.o.Bucket, s.name(id), bytes.NewReader(body), int64(len(body)), "", sum(body),
+func (s *Store) putWhole(ctx context.Context, id blob.ID, p *part) error {
+	_, err := s.core.PutObject(ctx, s.o.Bucket, s.name(id), p.Reader(), p.Size(), "", p.sum,
 		minio.PutObjectOptions{DisableContentSha256: true}) // affects only signatures by chunks, which Google refuses
 	return err
 }
 
-// putParts stores a blob by several requests. part has the first part of the blob, and is then
-// the buffer for the others, which come from src. Each part is in memory before its request is
+// putParts stores a blob by several requests. p has the first part of the blob, and is then
+// the buffer for the others, which come from src. Each part is complete before its request is
 // sent, so a slow client delays no request. If src fails, putParts returns the error of src.
-func (s *Store) putParts(ctx context.Context, id blob.ID, part []byte, src *source) (err error) {
+func (s *Store) putParts(ctx context.Context, id blob.ID, p *part, src *source) (err error) {
 	name := s.name(id)
 	upload, err := s.core.NewMultipartUpload(ctx, s.o.Bucket, name, minio.PutObjectOptions{})
 	if err != nil {
@@ -43,26 +40,19 @@ func (s *Store) putParts(ctx context.Context, id blob.ID, part []byte, src *sour
 		}
 	}()
 	var parts []minio.CompletePart
-	for n := len(part); n > 0; {
-		body := part[:n]
-		done, err := s.core.PutObjectPart(ctx, s.o.Bucket, name, upload, len(parts)+1, bytes.NewReader(body), int64(n),
-			minio.PutObjectPartOptions{Sha256Hex: sum(body), DisableContentSha256: true})
+	for p.Size() > 0 {
+		done, err := s.core.PutObjectPart(ctx, s.o.Bucket, name, upload, len(parts)+1, p.Reader(), p.Size(),
+			minio.PutObjectPartOptions{Sha256Hex: p.sum, DisableContentSha256: true})
 		if err != nil {
 			return err
 		}
 		parts = append(parts, minio.CompletePart{PartNumber: done.PartNumber, ETag: done.ETag})
-		n, _ = io.ReadFull(src, part)
-		if src.failed() {
-			return src.err
+		if err := p.fill(src); err != nil {
+			return err
 		}
 	}
 	_, err = s.core.CompleteMultipartUpload(ctx, s.o.Bucket, name, upload, parts, minio.PutObjectOptions{})
 	return err
-}
-
-func sum(b []byte) string {
-	hash := sha256.Sum256(b)
-	return hex.EncodeToString(hash[:])
 }
 
 // A source counts the bytes read from r, and stores the error of r.

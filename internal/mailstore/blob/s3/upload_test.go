@@ -4,12 +4,16 @@ import (
 	"bytes"
 	"io"
 	"net/http"
+	"os"
+	"path/filepath"
+	"sync"
 	"sync/atomic"
 	"testing"
 
 	"github.com/starling-mail/starling/e2e/s3test"
 	"github.com/starling-mail/starling/internal/mailstore/blob"
 	"github.com/starling-mail/starling/internal/mailstore/blob/s3"
+	"github.com/starling-mail/starling/mailbox"
 )
 
 // TestGoogle shows that blobs of one part and of several can be stored, read and deleted on a
@@ -80,4 +84,43 @@ func TestSlowSender(t *testing.T) {
 			}
 		})
 	}
+}
+
+// TestStalledSenders: they hold up no other upload, which then keeps its parts in a file.
+func TestStalledSenders(t *testing.T) {
+	o := options(t)
+	o.TempDir = filepath.Join(t.TempDir(), "later")
+	s := open(t, o)
+	var stalled sync.WaitGroup
+	var senders []*io.PipeWriter
+	for range s3.MaxInMemory {
+		r, w := io.Pipe()
+		senders = append(senders, w)
+		stalled.Go(func() { s.Put(t.Context(), blob.NewID(), r) })
+		io.WriteString(w, "the beginning") // returns when Put has read it
+	}
+	want := noise(9 << 20)
+	if _, err := s.Put(t.Context(), blob.NewID(), bytes.NewReader(want)); mailbox.KindOf(err) != mailbox.Unavailable {
+		t.Errorf("a further upload without the directory: %v", err)
+	}
+	if err := os.Mkdir(o.TempDir, 0o700); err != nil {
+		t.Fatal(err)
+	}
+	b, err := s.Open(t.Context(), put(t, s, want))
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer b.Close()
+	if !bytes.Equal(read(t, b), want) {
+		t.Error("the blob has changed on its way through the file")
+	}
+
+	for _, w := range senders {
+		w.CloseWithError(io.ErrClosedPipe)
+	}
+	stalled.Wait()
+	if err := os.Remove(o.TempDir); err != nil {
+		t.Fatal(err)
+	}
+	put(t, s, want) // from memory again
 }
