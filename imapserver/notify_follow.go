@@ -41,6 +41,8 @@ type follower struct {
 	boxes   []followed      // sorted by name; only the owner of the connection adds and removes elements
 	entries []metadataEntry // empty unless events of METADATA are requested
 	unsure  bool            // any of the entries may have changed
+	// staleNames have changed, and must be read again even if stale is false. See notify_names.go.
+	staleNames []string
 	// reported has the mailboxes on a backend whose counts must be read again.
 	reported map[string]bool
 	// onUpstream means that the store reports the mailboxes that have changed.
@@ -138,10 +140,15 @@ func (f *follower) handle(events []mailbox.Event) error {
 		switch e := &events[i]; e.Kind {
 		case mailbox.EventChanged:
 			news = f.changed(e.Change) || news
-		case mailbox.EventCreated, mailbox.EventDeleted, mailbox.EventRenamed, mailbox.EventSubscribed, mailbox.EventUnsubscribed,
-			mailbox.EventUIDValidityChanged, mailbox.EventACLChanged:
+		case mailbox.EventCreated, mailbox.EventDeleted, mailbox.EventSubscribed, mailbox.EventUnsubscribed:
+			f.expireName(e)
+			news = true
+		case mailbox.EventRenamed, mailbox.EventUIDValidityChanged:
 			f.stale, news = true, true
-			f.newRights = f.newRights || e.Kind == mailbox.EventACLChanged
+		case mailbox.EventACLChanged:
+			if e.Account != f.account || e.Mailbox.IsZero() { // an owner's rights never change
+				f.stale, f.newRights, news = true, true, true
+			}
 		case mailbox.EventMetadataChanged:
 			news = f.entriesChanged(e) || news
 		}
@@ -189,6 +196,11 @@ func (f *follower) find(id mailbox.ID) *followed {
 	return nil
 }
 
+// indexOf returns the position that a name has in boxes, or would have. The caller holds mu.
+func (f *follower) indexOf(name string) (i int, found bool) {
+	return slices.BinarySearchFunc(f.boxes, name, func(k followed, name string) int { return strings.Compare(k.name, name) })
+}
+
 // lost is called by the bus after events were lost.
 func (f *follower) lost() {
 	f.mu.Lock()
@@ -211,6 +223,9 @@ func (f *follower) begin() bool {
 	f.mu.Lock()
 	defer f.mu.Unlock()
 	f.reading, f.stale = f.stale, false
+	if f.reading {
+		f.staleNames = nil
+	}
 	return f.reading
 }
 
@@ -257,7 +272,7 @@ func (f *follower) size() int {
 func (f *follower) edit(name string, change func(*followed)) {
 	f.mu.Lock()
 	defer f.mu.Unlock()
-	i, found := slices.BinarySearchFunc(f.boxes, name, func(k followed, name string) int { return strings.Compare(k.name, name) })
+	i, found := f.indexOf(name)
 	if !found {
 		f.boxes = slices.Insert(f.boxes, i, followed{name: name, events: f.requested(name, false)})
 	}

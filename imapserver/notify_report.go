@@ -38,6 +38,7 @@ type reporterClient interface {
 	ctx() context.Context
 	flushFull() error
 	names(counts bool) ([]listed, error)
+	namesFor(counts bool, reference string, patterns []string) ([]listed, error)
 	notifyOverflow()
 	postpone(err error, message string)
 }
@@ -164,6 +165,9 @@ func (rp reporter) writeFollowed(f *follower) error {
 		rp.checkRights(f)
 	}
 	rp.readReported(f)
+	if err := rp.writeLists(rp.readStaleNames(f)); err != nil {
+		return err
+	}
 	for f.begin() {
 		rp.listen(f)
 		names, err := rp.client.names(f.wanted&imapwire.MessageNew != 0)
@@ -175,11 +179,8 @@ func (rp reporter) writeFollowed(f *follower) error {
 			rp.client.postpone(err, "changes of mailboxes cannot be sent to the client yet")
 			return nil
 		}
-		for _, l := range f.replace(f.load(names, rp.access.readable), names) {
-			rp.enc.List(&l)
-			if err := rp.client.flushFull(); err != nil {
-				return err
-			}
+		if err := rp.writeLists(f.replace(f.load(names, rp.access.readable), names)); err != nil {
+			return err
 		}
 	}
 	if f.size() > rp.settings.Load().NotifyLimit {
@@ -188,6 +189,16 @@ func (rp reporter) writeFollowed(f *follower) error {
 	}
 	rp.writeEntries(f)
 	return rp.writeDueStatus(f, false)
+}
+
+func (rp reporter) writeLists(responses []imap.ListData) error {
+	for i := range responses {
+		rp.enc.List(&responses[i])
+		if err := rp.client.flushFull(); err != nil {
+			return err
+		}
+	}
+	return nil
 }
 
 // writeDueStatus writes the STATUS responses that are due. The selected mailbox gets its response

@@ -18,6 +18,9 @@ type ACLs interface {
 	// groups of which they are members. The time does not depend on all other rights.
 	ACLOf(ctx context.Context, accounts []mailbox.AccountID) (mailbox.ACL, error)
 
+	// GrantsOn returns the part of ACL with the rights on one mailbox.
+	GrantsOn(ctx context.Context, box mailbox.ID) ([]mailbox.Grant, error)
+
 	// ChangeRights changes rights and publishes EventACLChanged. It does not check that the mailbox
 	// and the grantee exist. The rights end when the mailbox is deleted.
 	ChangeRights(ctx context.Context, c mailbox.RightsChange) error

@@ -57,6 +57,12 @@ func (s *Store) ACLOf(ctx context.Context, accounts []mailbox.AccountID) (mailbo
 	return acl, err
 }
 
+// GrantsOn implements mailstore.ACLs.
+func (s *Store) GrantsOn(ctx context.Context, box mailbox.ID) ([]mailbox.Grant, error) {
+	acl, err := s.ACL(ctx)
+	return slices.DeleteFunc(acl.Grants, func(g mailbox.Grant) bool { return g.Mailbox != box }), err
+}
+
 // ChangeRights implements mailstore.ACLs.
 func (s *Store) ChangeRights(ctx context.Context, c mailbox.RightsChange) error {
 	return s.write(ctx, "ChangeRights", func(t *tx) error {

@@ -3,6 +3,8 @@ package records
 import (
 	"bytes"
 	"context"
+	"slices"
+	"strconv"
 	"strings"
 
 	"github.com/emersion/go-imap/v2"
@@ -78,17 +80,12 @@ func (s *Store) annotate(t Tx, op string, a Account, changes func([]mailbox.Anno
 	if err != nil {
 		return err
 	}
-	boxes := make(map[mailbox.ID]string)
-	if err := t.Rows(`SELECT id, name FROM mailboxes WHERE account = $1`, func(r Row) error {
-		var id mailbox.ID
-		var name string
-		err := r.Scan(ID(id[:]), &name)
-		boxes[id] = name
-		return err
-	}, a.Number); err != nil {
+	changed := changes(have)
+	boxes, err := annotatedNames(t, a, slices.Concat(have, changed))
+	if err != nil {
 		return err
 	}
-	now, events, err := semantics.Annotate(op, a.ID, have, changes(have), boxes, s.o.AnnotationSize)
+	now, events, err := semantics.Annotate(op, a.ID, have, changed, boxes, s.o.AnnotationSize)
 	if err != nil || len(events) == 0 {
 		return err
 	}
@@ -98,6 +95,37 @@ func (s *Store) annotate(t Tx, op string, a Account, changes func([]mailbox.Anno
 	t.Exec(s.o.SaveAnnotations, a.Number, text)
 	t.Emit(events...)
 	return nil
+}
+
+// annotatedNames returns the names of an account's mailboxes, at least of those with these annotations.
+func annotatedNames(t Tx, a Account, annotations []mailbox.Annotation) (map[mailbox.ID]string, error) {
+	const maxListed = 8 // each number of parameters is a statement of its own
+	var ids []mailbox.ID
+	for _, annotation := range annotations {
+		if len(ids) <= maxListed && !slices.Contains(ids, annotation.Mailbox) {
+			ids = append(ids, annotation.Mailbox)
+		}
+	}
+	query := `SELECT id, name FROM mailboxes WHERE account = $1`
+	args := []any{a.Number}
+	if 0 < len(ids) && len(ids) <= maxListed {
+		var parameters []string
+		for i := range ids {
+			args = append(args, ids[i][:])
+			parameters = append(parameters, "$"+strconv.Itoa(len(args)))
+		}
+		// The plus keeps the planner from using the index of the account.
+		query = `SELECT id, name FROM mailboxes WHERE account + 0 = $1 AND id IN (` + strings.Join(parameters, ", ") + `)`
+	}
+	names := make(map[mailbox.ID]string)
+	err := t.Rows(query, func(r Row) error {
+		var id mailbox.ID
+		var name string
+		err := r.Scan(ID(id[:]), &name)
+		names[id] = name
+		return err
+	}, args...)
+	return names, err
 }
 
 // SetSpecialUse implements mailstore.Annotator.

@@ -242,12 +242,12 @@ func (s *Store) Subscribe(ctx context.Context, account mailbox.AccountID, name s
 	return s.writeAccount(ctx, op, account, func(t Tx, a Account) error { return s.subscribe(t, op, a, name, on) })
 }
 
-// subscriptions counts the subscriptions of an account, and reports whether a name is one of them.
+// subscriptions reports whether an account has subscribed to a name. If not, it counts the subscriptions.
 func subscriptions(t Tx, a Account, name string) (count int, have bool, err error) {
-	const query = `SELECT count(*), coalesce(max(CASE WHEN name = $2 THEN 1 ELSE 0 END), 0) = 1
-		FROM subscriptions WHERE account = $1`
-	err = t.Rows(query, Into(&count, &have), a.Number, name)
-	return count, have, err
+	const query = `SELECT CASE WHEN EXISTS (SELECT 1 FROM subscriptions WHERE account = $1 AND name = $2) THEN -1
+		ELSE (SELECT count(*) FROM subscriptions WHERE account = $1) END`
+	err = t.Rows(query, Into(&count), a.Number, name)
+	return count, count < 0, err
 }
 
 func (s *Store) subscribe(t Tx, op string, a Account, name string, on bool) error {

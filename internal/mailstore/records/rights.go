@@ -27,6 +27,13 @@ func (s *Store) ACLOf(ctx context.Context, accounts []mailbox.AccountID) (mailbo
 	return acl, err
 }
 
+// GrantsOn implements mailstore.ACLs.
+func (s *Store) GrantsOn(ctx context.Context, box mailbox.ID) ([]mailbox.Grant, error) {
+	var acl mailbox.ACL
+	err := s.db.Read(ctx, "read rights", s.grants(&acl, ` WHERE g.mailbox = $1`, box[:]))
+	return acl.Grants, err
+}
+
 // grants returns the statement that adds the rights which the WHERE clause selects to acl.
 func (s *Store) grants(acl *mailbox.ACL, where string, args ...any) Statement {
 	query := `SELECT g.mailbox, g.owner, ` + s.o.UserName("g.owner") + `, g.member, g.user_group,

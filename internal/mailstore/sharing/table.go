@@ -88,10 +88,9 @@ func NewTable(acl mailbox.ACL) *Table {
 	return new(Table).replace(slices.Collect(maps.Keys(accounts)), acl)
 }
 
-// replace returns a Table in which acl has the rights on all mailboxes of these accounts, and their
-// groups. The time depends on these rights, and hardly on the size of the Table.
-func (t *Table) replace(accounts []mailbox.AccountID, acl mailbox.ACL) *Table {
-	t = &Table{
+// next returns a copy of t that can be changed until it is published.
+func (t *Table) next() *Table {
+	return &Table{
 		version:   t.version + 1,
 		given:     t.given.clone(),
 		byMailbox: t.byMailbox.clone(),
@@ -101,6 +100,12 @@ func (t *Table) replace(accounts []mailbox.AccountID, acl mailbox.ACL) *Table {
 		groups:    t.groups.clone(),
 		givers:    t.givers.clone(),
 	}
+}
+
+// replace returns a Table in which acl has the rights on all mailboxes of these accounts, and their
+// groups. The time depends on these rights, and hardly on the size of the Table.
+func (t *Table) replace(accounts []mailbox.AccountID, acl mailbox.ACL) *Table {
+	t = t.next()
 	given, groups := make(map[mailbox.AccountID][]mailbox.Grant), make(map[mailbox.AccountID][]string)
 	for _, g := range acl.Grants {
 		given[g.Owner] = append(given[g.Owner], g)
@@ -109,8 +114,7 @@ func (t *Table) replace(accounts []mailbox.AccountID, acl mailbox.ACL) *Table {
 		groups[m.User] = append(groups[m.User], m.Group)
 	}
 	for _, a := range accounts {
-		t.remove(a)
-		t.add(a, given[a])
+		t.exchange(a, t.given.get(a), given[a], nil)
 		if len(groups[a])+len(t.groups.get(a)) > 0 {
 			t.groups.own(t, a)[a] = groups[a]
 		}
@@ -118,16 +122,51 @@ func (t *Table) replace(accounts []mailbox.AccountID, acl mailbox.ACL) *Table {
 	return t
 }
 
-// remove removes all grants of an owner.
-func (t *Table) remove(owner mailbox.AccountID) {
-	for _, g := range t.given.get(owner) {
-		delete(t.byMailbox.own(t, g.Mailbox), g.Mailbox)
-		delete(t.answers.own(t, answer{owner, g.To.User}), answer{owner, g.To.User})
-		delete(t.keepers.own(t, g.OwnerName), g.OwnerName)
-		drop(t, t.owners, g.To, func(o giver) bool { return o.Account == owner })
-		drop(t, t.givers, g.To, func(a mailbox.AccountID) bool { return a == owner })
+// replaceMailbox returns a Table in which grants are the rights on one mailbox of an owner.
+func (t *Table) replaceMailbox(owner mailbox.AccountID, box mailbox.ID, grants []mailbox.Grant) *Table {
+	all := t.given.get(owner)
+	var removed []mailbox.Grant
+	kept := make([]mailbox.Grant, 0, len(all)+len(grants))
+	for i := range all {
+		if all[i].Mailbox == box {
+			removed = append(removed, all[i])
+		} else {
+			kept = append(kept, all[i])
+		}
 	}
-	delete(t.given.own(t, owner), owner)
+	t = t.next()
+	t.exchange(owner, removed, grants, kept)
+	return t
+}
+
+// exchange replaces all of an owner's grants on some mailboxes. kept are those on the other mailboxes, in a
+// slice that no Table has.
+func (t *Table) exchange(owner mailbox.AccountID, removed, added, kept []mailbox.Grant) {
+	grantees := make(map[mailbox.Grantee]bool)
+	for _, g := range removed {
+		grantees[g.To] = true
+		delete(t.byMailbox.own(t, g.Mailbox), g.Mailbox)
+		delete(t.keepers.own(t, g.OwnerName), g.OwnerName)
+		if isAnswer(&g) {
+			delete(t.answers.own(t, answer{owner, g.To.User}), answer{owner, g.To.User})
+		}
+	}
+	for _, g := range added {
+		grantees[g.To] = true
+	}
+	for to := range grantees {
+		drop(t, t.owners, to, func(o giver) bool { return o.Account == owner })
+		drop(t, t.givers, to, func(a mailbox.AccountID) bool { return a == owner })
+	}
+
+	all := append(kept, added...)
+	if len(all) == 0 {
+		delete(t.given.own(t, owner), owner)
+		return
+	}
+	t.given.own(t, owner)[owner] = all
+	t.indexMailboxes(owner, added)
+	t.indexOwner(Owner{owner, all[0].OwnerName}, all, grantees)
 }
 
 // drop removes a value from the list of a key. Earlier tables keep theirs.
@@ -140,45 +179,61 @@ func drop[K comparable, V any](t *Table, b buckets[K, []V], key K, is func(V) bo
 // valid reports whether a grant gives rights on a mailbox, and both users still exist. An earlier
 // version may have taken the rights away, but not the mark mailbox.Offered.
 func valid(g *mailbox.Grant) bool {
-	return g.OwnerName != "" && g.ToName != "" && g.Rights&(mailbox.Accepted|mailbox.Declined) == 0 && g.Rights&mailbox.AllRights != 0
+	return g.OwnerName != "" && g.ToName != "" && !isAnswer(g) && g.Rights&mailbox.AllRights != 0
 }
 
-// add adds all grants of an owner. Lists grow beyond the end that earlier tables know.
-func (t *Table) add(owner mailbox.AccountID, grants []mailbox.Grant) {
-	if len(grants) == 0 {
-		return
-	}
-	t.given.own(t, owner)[owner] = grants
-	offered := make(map[mailbox.Grantee]bool) // of each grantee who can use a mailbox
-	all := make(map[mailbox.Grantee]bool)
+// isAnswer reports whether a grant only records that a user has accepted or declined its owner.
+func isAnswer(g *mailbox.Grant) bool { return g.Rights&(mailbox.Accepted|mailbox.Declined) != 0 }
+
+// indexMailboxes adds grants to byMailbox and answers, which have none for their mailboxes.
+func (t *Table) indexMailboxes(owner mailbox.AccountID, grants []mailbox.Grant) {
 	boxes := make(map[mailbox.ID][]mailbox.Grant)
 	for _, g := range grants {
-		all[g.To] = true
-		if g.Rights&(mailbox.Accepted|mailbox.Declined) != 0 {
+		if isAnswer(&g) {
 			t.answers.own(t, answer{owner, g.To.User})[answer{owner, g.To.User}] = g.Rights
 		}
-		if !valid(&g) {
-			continue
-		}
-		boxes[g.Mailbox] = append(boxes[g.Mailbox], g)
-		// The right p alone is for mail to the mailbox: it shows nobody the mailbox.
-		if g.Rights&mailbox.AllRights != mailbox.RightPost {
-			before, ok := offered[g.To]
-			offered[g.To] = g.Rights.Has(mailbox.Offered) && (before || !ok)
+		if valid(&g) {
+			boxes[g.Mailbox] = append(boxes[g.Mailbox], g)
 		}
 	}
 	for box, list := range boxes {
 		slices.SortFunc(list, func(a, b mailbox.Grant) int { return cmp.Compare(a.ToName, b.ToName) })
 		t.byMailbox.own(t, box)[box] = list
 	}
-	o := Owner{owner, grants[0].OwnerName}
+}
+
+// indexOwner adds an owner with these grants to keepers, and for some grantees to owners and givers. It changes
+// grantees. Lists grow beyond the end that earlier tables know.
+func (t *Table) indexOwner(o Owner, grants []mailbox.Grant, grantees map[mailbox.Grantee]bool) {
+	offered := make(map[mailbox.Grantee]bool) // of each grantee who can use a mailbox
+	present := make(map[mailbox.Grantee]bool)
+	shares := false
+	for i := range grants {
+		if shares && len(grantees) == 0 {
+			break
+		}
+		g := &grants[i]
+		shares = shares || valid(g)
+		if !grantees[g.To] {
+			continue
+		}
+		present[g.To] = true
+		// The right p alone is for mail to the mailbox: it shows nobody the mailbox.
+		if valid(g) && g.Rights&mailbox.AllRights != mailbox.RightPost {
+			before, ok := offered[g.To]
+			offered[g.To] = g.Rights.Has(mailbox.Offered) && (before || !ok)
+			if !offered[g.To] { // no further grant can change the result
+				delete(grantees, g.To)
+			}
+		}
+	}
 	for to, offered := range offered {
 		t.owners.own(t, to)[to] = append(t.owners.get(to), giver{o, offered})
 	}
-	for to := range all {
-		t.givers.own(t, to)[to] = append(t.givers.get(to), owner)
+	for to := range present {
+		t.givers.own(t, to)[to] = append(t.givers.get(to), o.Account)
 	}
-	if len(boxes) > 0 && o.Name == Keeper(o.Name) {
+	if shares && o.Name == Keeper(o.Name) {
 		t.keepers.own(t, o.Name)[o.Name] = o
 	}
 }
@@ -304,8 +359,9 @@ func (t *Table) Grants(box mailbox.ID) []mailbox.Grant { return t.byMailbox.get(
 // Entries returns how many users and groups have rights on the mailboxes of an account, counted for
 // each mailbox.
 func (t *Table) Entries(owner mailbox.AccountID) (n int) {
-	for _, g := range t.given.get(owner) {
-		if valid(&g) {
+	grants := t.given.get(owner)
+	for i := range grants {
+		if valid(&grants[i]) {
 			n++
 		}
 	}

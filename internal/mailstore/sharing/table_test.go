@@ -166,6 +166,9 @@ func TestTableReplace(t *testing.T) {
 					to := rapid.IntRange(0, accounts+2).Draw(t, "to")
 					g := mailbox.Grant{Mailbox: mailbox.ID{byte(n), byte(rapid.IntRange(0, 2).Draw(t, "box"))}, Owner: account(n), OwnerName: user(n).Name,
 						Rights: rapid.SampledFrom([]mailbox.Rights{0, mailbox.RightPost, mailbox.RightRead, mailbox.RightRead | mailbox.Offered, mailbox.Accepted, mailbox.Declined}).Draw(t, "rights")}
+					if isAnswer(&g) { // all answers have the same mailbox, see Answer
+						g.Mailbox = mailbox.ID{byte(n), 0}
+					}
 					switch to {
 					case accounts:
 						g.To.Group, g.ToName = mailbox.Anyone, mailbox.Anyone
@@ -186,6 +189,20 @@ func TestTableReplace(t *testing.T) {
 			all.Grants = append(slices.DeleteFunc(all.Grants, func(g mailbox.Grant) bool { return slices.Contains(ids, g.Owner) }), acl.Grants...)
 			all.Members = append(slices.DeleteFunc(all.Members, func(m mailbox.Member) bool { return slices.Contains(ids, m.User) }), acl.Members...)
 			table = table.replace(ids, acl)
+			byMailbox := before.replace(nil, mailbox.ACL{})
+			for _, n := range changed {
+				byMailbox.groups.own(byMailbox, account(n))[account(n)] = table.groups.get(account(n))
+			}
+			for _, n := range changed {
+				for _, box := range rapid.Permutation([]byte{0, 1, 2}).Draw(t, "order") {
+					id := mailbox.ID{byte(n), box}
+					grants := slices.DeleteFunc(slices.Clone(acl.Grants), func(g mailbox.Grant) bool { return g.Mailbox != id })
+					byMailbox = byMailbox.replaceMailbox(account(n), id, grants)
+				}
+			}
+			if got, want := describe(byMailbox), describe(table); !slices.Equal(got, want) {
+				t.Fatalf("after a change of %v, mailbox by mailbox:\n%v\nwant:\n%v", ids, got, want)
+			}
 			if got, want := describe(table), describe(NewTable(all)); !slices.Equal(got, want) {
 				t.Fatalf("after a change of %v:\n%v\nwant:\n%v", ids, got, want)
 			}

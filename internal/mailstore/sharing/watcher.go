@@ -19,6 +19,7 @@ import (
 type Source interface {
 	ACL(ctx context.Context) (mailbox.ACL, error)
 	ACLOf(ctx context.Context, accounts []mailbox.AccountID) (mailbox.ACL, error)
+	GrantsOn(ctx context.Context, box mailbox.ID) ([]mailbox.Grant, error)
 }
 
 // retryAfter is the pause before the next attempt to read the rights after an error.
@@ -29,7 +30,7 @@ type Watcher struct {
 	source Source
 	log    zerolog.Logger
 	table  atomic.Pointer[Table]
-	wake   chan struct{} // holds a value if lost or outdated is set
+	wake   chan struct{} // holds a value if anything is outdated
 	stop   context.CancelFunc
 	done   chan struct{} // closed when run has ended
 
@@ -39,6 +40,8 @@ type Watcher struct {
 	changed  []func()
 	lost     bool                       // all rights may be outdated
 	outdated map[mailbox.AccountID]bool // the rights on their mailboxes, or their groups, may be outdated
+	// outdatedBoxes has the owners of single mailboxes whose rights may be outdated.
+	outdatedBoxes map[mailbox.ID]mailbox.AccountID
 }
 
 // Watch starts a Watcher. Its table is empty until the first Refresh. The caller must pass the
@@ -52,6 +55,8 @@ func Watch(source Source, log zerolog.Logger) *Watcher {
 		stop:     stop,
 		done:     make(chan struct{}),
 		outdated: make(map[mailbox.AccountID]bool),
+
+		outdatedBoxes: make(map[mailbox.ID]mailbox.AccountID),
 	}
 	w.table.Store(new(Table))
 	go w.run(ctx)
@@ -73,10 +78,14 @@ func (w *Watcher) OnEvents(events []mailbox.Event) {
 	for i := range events {
 		switch e := &events[i]; e.Kind {
 		case mailbox.EventACLChanged:
-			w.expire(e.Account)
+			if e.Mailbox.IsZero() {
+				w.expire(e.Account)
+			} else {
+				w.expireMailbox(e.Account, e.Mailbox)
+			}
 		case mailbox.EventDeleted:
 			if len(w.Table().Grants(e.Mailbox)) > 0 {
-				w.expire(e.Account)
+				w.expireMailbox(e.Account, e.Mailbox)
 			}
 		case mailbox.EventCredentialsChanged: // the user may have another name, or was removed or restored
 			accounts := append([]mailbox.AccountID{e.Account}, w.Table().givers.get(mailbox.Grantee{User: e.Account})...)
@@ -95,6 +104,14 @@ func (w *Watcher) expire(accounts ...mailbox.AccountID) {
 	for _, a := range accounts {
 		w.outdated[a] = true
 	}
+	w.mu.Unlock()
+	pause.Wake(w.wake)
+}
+
+// expireMailbox reads the rights on one mailbox again, in the background.
+func (w *Watcher) expireMailbox(owner mailbox.AccountID, box mailbox.ID) {
+	w.mu.Lock()
+	w.outdatedBoxes[box] = owner
 	w.mu.Unlock()
 	pause.Wake(w.wake)
 }
@@ -130,6 +147,34 @@ func (w *Watcher) Update(ctx context.Context, accounts ...mailbox.AccountID) err
 	})
 }
 
+// maxSingleReads is the number of mailboxes above which it is faster to read all rights of their owners.
+// A revoked right must not wait behind thousands of queries.
+const maxSingleReads = 32
+
+// UpdateMailboxes is Update for the rights on some mailboxes, which are mapped to their owners. For a few
+// mailboxes, its time hardly depends on the owners' other rights.
+func (w *Watcher) UpdateMailboxes(ctx context.Context, owners map[mailbox.ID]mailbox.AccountID) error {
+	if len(owners) > maxSingleReads {
+		return w.Update(ctx, slices.Collect(maps.Values(owners))...)
+	}
+	for box, owner := range owners {
+		if err := w.updateMailbox(ctx, owner, box); err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+func (w *Watcher) updateMailbox(ctx context.Context, owner mailbox.AccountID, box mailbox.ID) error {
+	return w.read(func(t *Table) (*Table, error) {
+		grants, err := w.source.GrantsOn(ctx, box)
+		if err != nil {
+			return nil, err
+		}
+		return t.replaceMailbox(owner, box, grants), nil
+	})
+}
+
 // read replaces the table by the result of next.
 func (w *Watcher) read(next func(*Table) (*Table, error)) error {
 	w.reading.Lock()
@@ -151,19 +196,26 @@ func (w *Watcher) read(next func(*Table) (*Table, error)) error {
 // catchUp reads the rights that are outdated. After an error they still are.
 func (w *Watcher) catchUp(ctx context.Context) (err error) {
 	w.mu.Lock()
-	lost, outdated := w.lost, w.outdated
-	w.lost, w.outdated = false, make(map[mailbox.AccountID]bool)
+	lost := w.lost
+	accounts := w.outdated
+	boxes := w.outdatedBoxes
+	w.lost = false
+	w.outdated = make(map[mailbox.AccountID]bool)
+	w.outdatedBoxes = make(map[mailbox.ID]mailbox.AccountID)
 	w.mu.Unlock()
 	switch {
 	case lost:
 		err = w.Refresh(ctx)
-	case len(outdated) > 0:
-		err = w.Update(ctx, slices.Collect(maps.Keys(outdated))...)
+	case len(accounts) > 0:
+		err = w.Update(ctx, slices.AppendSeq(slices.Collect(maps.Keys(accounts)), maps.Values(boxes))...)
+	default:
+		err = w.UpdateMailboxes(ctx, boxes)
 	}
 	if err != nil {
 		w.mu.Lock()
 		w.lost = w.lost || lost
-		maps.Copy(w.outdated, outdated)
+		maps.Copy(w.outdated, accounts)
+		maps.Copy(w.outdatedBoxes, boxes)
 		w.mu.Unlock()
 	}
 	return err

@@ -56,6 +56,14 @@ func (s *source) ACLOf(ctx context.Context, accounts []mailbox.AccountID) (mailb
 	return acl, err
 }
 
+func (s *source) GrantsOn(ctx context.Context, id mailbox.ID) ([]mailbox.Grant, error) {
+	all, err := s.ACL(ctx)
+	if id != box {
+		return nil, err
+	}
+	return all.Grants, err
+}
+
 // TestWatcher checks which events make a Watcher read the rights again, and that it tries again
 // after errors.
 func TestWatcher(t *testing.T) {

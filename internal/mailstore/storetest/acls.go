@@ -40,6 +40,10 @@ func (f *fixture) rights() (list []string) {
 	}
 	f.equal("the rights of each account", text(parts), text(acl))
 	for _, g := range acl.Grants {
+		on, err := f.store.GrantsOn(f.ctx, g.Mailbox)
+		f.must(err)
+		want := slices.DeleteFunc(slices.Clone(acl.Grants), func(other mailbox.Grant) bool { return other.Mailbox != g.Mailbox })
+		f.equal("the rights on a mailbox", text(mailbox.ACL{Grants: on}), text(mailbox.ACL{Grants: want}))
 		list = append(list, fmt.Sprintf("%s:%s=%s", g.OwnerName, g.ToName, g.Rights))
 	}
 	for _, m := range acl.Members {
