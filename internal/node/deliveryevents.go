@@ -25,18 +25,14 @@ type deliveryEvents struct {
 }
 
 func (n *clusterStage) newDeliveryEvents(c *config.Config) *deliveryEvents {
-	d := &deliveryEvents{
+	ignoresDeliveries := func(w config.Webhook) bool { return !namesKind(&w, webhook.KindDelivery) }
+	return &deliveryEvents{
+		webhooks:     slices.DeleteFunc(slices.Clone(c.Webhooks), ignoresDeliveries),
 		hasListeners: n.hasListeners,
+		record:       n.recorder.Record,
+		flush:        n.recorder.Flush,
 		publish:      n.bus.Publish,
 	}
-	if n.recorder != nil {
-		d.record = n.recorder.Record
-		d.flush = n.recorder.Flush
-		d.webhooks = slices.DeleteFunc(slices.Clone(c.Webhooks), func(w config.Webhook) bool {
-			return !namesKind(&w, webhook.KindDelivery)
-		})
-	}
-	return d
 }
 
 // observe makes the delivery on a route an event, if anybody wants it.

@@ -103,6 +103,7 @@ type storedFacts struct {
 	disk       status.Disk
 	groups     []status.Group
 	devices    []status.Failure
+	queueError error // of reading the event queue, which clients do not need
 }
 
 // queryStore asks the store. It returns in time even if the store hangs.
@@ -148,7 +149,10 @@ func (s *Server) readStore(ctx context.Context) storedFacts {
 	asking.Wait()
 	facts.groups = slices.Concat(groups...)
 	for i, err := range errs {
-		if err != nil {
+		switch {
+		case sources[i].Name == routed.UpstreamSource:
+			facts.queueError = err
+		case err != nil:
 			facts.errors[sources[i].Name] = err.Error()
 		}
 	}

@@ -1,47 +1,69 @@
 package node
 
 import (
-	"bufio"
+	"cmp"
 	"context"
-	"encoding/json"
-	"errors"
-	"os"
 	"path/filepath"
 	"slices"
 	"time"
 
-	"github.com/rs/zerolog"
-
 	"github.com/starling-mail/starling/internal/config"
-	"github.com/starling-mail/starling/internal/events/webhook"
 	"github.com/starling-mail/starling/internal/mailstore"
 	"github.com/starling-mail/starling/internal/mailstore/routed"
 	"github.com/starling-mail/starling/internal/mailstore/sqlite"
-	"github.com/starling-mail/starling/mailbox"
+	"github.com/starling-mail/starling/internal/status"
 )
 
+// eventQueueDir returns the directory of the changes on backends that wait for durable groups.
+func eventQueueDir(c *config.Config) string {
+	return filepath.Join(c.Server.DataDir, "upstream-events")
+}
+
 // recordUpstreams returns a Recorder that stores the changes on backends for durable groups, in a
-// small database on this node, and the function that publishes these changes. If the database cannot be
-// opened, it logs the error and returns no Recorder: clients do not need the database.
+// small database on this node, and the function that publishes these changes. Clients do not need the
+// database, so its faults do not prevent the start.
 func (n *clusterStage) recordUpstreams(c *config.Config) (*routed.Recorder, mailstore.Publish) {
-	s, err := sqlite.Open(context.Background(), sqlite.Options{
-		Dir:     filepath.Join(c.Server.DataDir, "upstream-events"),
-		Log:     n.log,
-		Reserve: -1, // the database has no mail
-		Readers: 1, ReaderCache: 256, WriterCache: 256,
-		FeedRetention: time.Hour, FeedSize: 16 << 20, // only durable groups read this feed
-		CheckpointSize: 2 << 20,
-		GroupRetention: c.Events.Backlog,
-	})
-	if err != nil {
-		n.log.Error().Err(err).Msg("durable groups do not get the changes on backends until the next start")
-		return nil, n.bus.Publish
+	open := func() (routed.EventStore, error) {
+		return sqlite.Open(context.Background(), sqlite.Options{
+			Dir:     eventQueueDir(c),
+			Log:     n.log,
+			Reserve: -1, // the database has no mail
+			Readers: 1, ReaderCache: 256, WriterCache: 256,
+			FeedRetention: time.Hour, FeedSize: 16 << 20, // only durable groups read this feed
+			CheckpointSize: 2 << 20,
+			GroupRetention: c.Events.Backlog,
+		})
 	}
-	recorder := routed.NewRecorder(s, n.bus.Publish, n.log)
-	if !mayHaveGroups(c, s) {
+	recorder := routed.NewRecorder(open, n.bus.Publish, n.log)
+	if !mayHaveGroups(c, recorder.Groups()) {
 		return recorder, n.bus.Publish // saves a transaction for each change
 	}
 	return recorder, recorder.Publish
+}
+
+// eventQueueHazards reports a fault of the event queue, if webhooks or phones need the queue. readErr
+// is the error of listing its groups.
+func (n *clusterStage) eventQueueHazards(readErr error) []status.Hazard {
+	c := n.config.Load()
+	isNeeded := len(c.Webhooks) > 0 || c.Push.Enabled()
+	if n.recorder == nil || !isNeeded {
+		return nil
+	}
+	err := cmp.Or(n.recorder.Failure(), readErr)
+	if err == nil {
+		return nil
+	}
+	dir := eventQueueDir(c)
+	return []status.Hazard{{
+		Kind:    status.StoreFault,
+		Subject: dir,
+		Text:    "The event queue in " + dir + " cannot be opened or written.",
+		Cause:   err.Error(),
+		Impact: "Webhooks and phones do not get the changes on backends. These wait in memory, and are lost if there are " +
+			"too many or the node stops. Mail and clients are not affected.",
+		Remedy: "Free some space, or repair the disk: the node recovers automatically. " +
+			"If the queue is damaged, move its directory away and restart the node.",
+	}}
 }
 
 // mayHaveGroups reports whether a durable group may need the changes on backends. The group of an
@@ -57,20 +79,20 @@ func mayHaveGroups(c *config.Config, events mailstore.Groups) bool {
 // unsentEvents returns the number of changes on backends that webhooks have not got yet: those that
 // wait, and the dead letters. No other node has them.
 func (s *Server) unsentEvents(ctx context.Context) (waiting, dead int64, err error) {
-	for _, source := range s.store.GroupSources() {
-		if source.Name != routed.UpstreamSource {
-			continue
-		}
-		groups, err := source.GroupList(ctx)
-		if err != nil {
-			return 0, 0, err
-		}
-		for _, g := range groups {
-			isGroup := func(w config.Webhook) bool { return webhookGroup+w.Name == g.Name }
-			if slices.ContainsFunc(s.config.Load().Webhooks, isGroup) {
-				waiting += g.Behind
-				dead += g.Dead
-			}
+	webhooks := s.config.Load().Webhooks
+	if s.recorder == nil || len(webhooks) == 0 {
+		return 0, 0, nil
+	}
+	groups, err := s.recorder.Groups().GroupList(ctx)
+	err = cmp.Or(err, s.recorder.Failure()) // events in memory are in no backlog
+	if err != nil {
+		return 0, 0, err
+	}
+	for _, g := range groups {
+		isGroup := func(w config.Webhook) bool { return webhookGroup+w.Name == g.Name }
+		if slices.ContainsFunc(webhooks, isGroup) {
+			waiting += g.Behind
+			dead += g.Dead
 		}
 	}
 	return waiting, dead, nil
@@ -81,61 +103,5 @@ func (s *Server) logUnsentEvents(ctx context.Context) {
 	count, _, _ := s.unsentEvents(ctx) // the durable groups log errors of this database
 	if count > 0 {
 		s.log.Warn().Int64("events", count).Msg("webhooks get the remaining events when this node starts again with its data_dir")
-	}
-}
-
-// upstreamNames gives webhooks the names of users on backends, and saves the names in a file. An
-// event has only the ID of its account. Without the file, events after a restart would lack the
-// user's name until the next login. Webhooks for selected users would not get such events.
-type upstreamNames struct {
-	names *webhook.Names
-	file  *os.File // nil: names are not saved
-	log   zerolog.Logger
-}
-
-// A userName is one line of the file, as JSON. Later lines for an account replace earlier ones.
-type userName struct {
-	Account string `json:"account"`
-	Name    string `json:"name"`
-}
-
-// openUpstreamNames adds the users that its file lists to names.
-func openUpstreamNames(c *config.Config, names *webhook.Names, log zerolog.Logger) *upstreamNames {
-	u := &upstreamNames{names: names, log: log}
-	file, err := os.OpenFile(filepath.Join(c.Server.DataDir, "upstream-events", "users"), os.O_RDWR|os.O_CREATE|os.O_APPEND, 0o600)
-	if err != nil {
-		log.Warn().Err(err).Msg("cannot save the names of users on backends: after a restart, webhooks lack them until the next login")
-		return u
-	}
-	u.file = file
-	lines := bufio.NewScanner(file)
-	for lines.Scan() {
-		var line userName
-		_ = json.Unmarshal(lines.Bytes(), &line) // a line that is empty, or was cut off by a crash, has no account
-		if id, err := mailbox.ParseAccountID(line.Account); err == nil {
-			names.SetUser(id, line.Name)
-		}
-	}
-	if err := lines.Err(); err != nil {
-		log.Warn().Err(err).Str("file", file.Name()).Msg("cannot read the names of users on backends")
-	}
-	return u
-}
-
-// set records the name of a user who has logged in.
-func (u *upstreamNames) set(id mailbox.AccountID, name string) {
-	if u == nil || !u.names.SetUser(id, name) || u.file == nil {
-		return
-	}
-	line, _ := json.Marshal(userName{id.String(), name})  // strings cause no error
-	_, err := u.file.Write(append([]byte("\n"), line...)) // the first "\n" ends a line that a crash may have cut off
-	if err != nil && !errors.Is(err, os.ErrClosed) {
-		u.log.Warn().Err(err).Msg("cannot save the name of a user on a backend")
-	}
-}
-
-func (u *upstreamNames) close() {
-	if u != nil && u.file != nil {
-		_ = u.file.Close() // set has checked each write
 	}
 }

@@ -8,8 +8,6 @@ import (
 
 	"github.com/starling-mail/starling/internal/config"
 	"github.com/starling-mail/starling/internal/events/durable"
-	"github.com/starling-mail/starling/internal/events/webhook"
-	"github.com/starling-mail/starling/mailbox"
 )
 
 // TestDevicesWithoutServer: a subcommand cannot ask backends, so it checks only the names.
@@ -40,18 +38,5 @@ func TestWatchWithPassword(t *testing.T) {
 	login, err := new(watches).credentialsOf(config.Watch{Password: "secret"})
 	if err != nil || login != (watchLogin{password: "secret"}) {
 		t.Errorf("%+v, %v", login, err)
-	}
-}
-
-// TestUpstreamsWithoutEventDatabase: clients do not need it, so the node starts and warns.
-func TestUpstreamsWithoutEventDatabase(t *testing.T) {
-	t.Parallel()
-	s := newTestSite(t)
-	s.write("upstream-events", "a file in the way")
-	s.start(s.configure(`upstream = [{ name = "far", address = "127.0.0.1:1", users = ["*@far.example"] }]`), Options{})
-	names := openUpstreamNames(s.config.Load(), webhook.NewNames(s.local), s.log)
-	names.set(mailbox.AccountID{1}, "ada@far.example")
-	if s.recorder != nil || !s.lines.has("cannot save the names") || s.lines.has("cannot save the name of") {
-		t.Errorf("recorder %v, log:\n%s", s.recorder, &s.lines.text)
 	}
 }

@@ -41,6 +41,8 @@ func (s *eventStore) RecordEvents(_ context.Context, events []mailbox.Event) err
 	return nil
 }
 
+func (s *eventStore) open() (routed.EventStore, error) { return s, nil }
+
 func (s *eventStore) set(down error) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -60,7 +62,7 @@ func TestRecorder(t *testing.T) {
 		local := memory.New(memory.Options{}).Open(memory.Node{})
 		kept := &eventStore{Groups: memory.New(memory.Options{}).Open(memory.Node{})}
 		var published, want []string
-		r := routed.NewRecorder(kept, func(events []mailbox.Event) { published = append(published, events[0].Name) }, zerolog.Nop())
+		r := routed.NewRecorder(kept.open, func(events []mailbox.Event) { published = append(published, events[0].Name) }, zerolog.Nop())
 		s := routed.New(local, &far{Store: mailstore.Empty{}})
 		s.SetRecorder(r)
 		sources := s.GroupSources()
@@ -134,7 +136,7 @@ func TestGroupListRecordsWaitingEvents(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		local := memory.New(memory.Options{}).Open(memory.Node{})
 		kept := &eventStore{Groups: local}
-		r := routed.NewRecorder(kept, nil, zerolog.Nop())
+		r := routed.NewRecorder(kept.open, nil, zerolog.Nop())
 		defer r.Close()
 		s := routed.New(local, &far{Store: mailstore.Empty{}})
 		s.SetRecorder(r)
@@ -161,7 +163,7 @@ func TestFlush(t *testing.T) {
 	} {
 		synctest.Test(t, func(t *testing.T) {
 			store := &eventStore{delay: c.delay, down: c.down}
-			r := routed.NewRecorder(store, nil, zerolog.Nop())
+			r := routed.NewRecorder(store.open, nil, zerolog.Nop())
 			defer r.Close()
 			synctest.Wait()
 			ctx, cancel := context.WithTimeout(t.Context(), time.Second)
