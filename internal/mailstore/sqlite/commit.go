@@ -100,8 +100,8 @@ func (w *writer) reopen() (err error) {
 			w.broken.Store(&err)
 		}
 	}()
-	if err := w.open(); err != nil {
-		return err
+	if err := w.open(w.position); err != nil {
+		return withDamageGuide(err) // or a read has failed, so the next attempt may succeed
 	}
 	if err := w.s.wal.empty(w.c); err != nil {
 		err = errors.Join(err, w.c.Close())

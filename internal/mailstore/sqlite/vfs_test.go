@@ -28,6 +28,8 @@ type vfs struct {
 	// successful operation.
 	before func(fileOp) int32
 	after  func(fileOp)
+	// If failsRead is set and returns true, a read fails as after EIO. Set it before the first file is opened.
+	failsRead func(file string, at int64) bool
 
 	tls   *libc.TLS
 	own   uintptr // our sqlite3_vfs
@@ -90,6 +92,14 @@ func (v *vfs) open(tls *libc.TLS, _, path, file uintptr, flags int32, out uintpt
 			return goFunc[func(*libc.TLS, uintptr, uintptr, int32, int64) int32](f.base.FxWrite)(tls, file, data, n, at)
 		})
 	})
+	if v.failsRead != nil {
+		own.FxRead = cFunc(v, func(tls *libc.TLS, file, data uintptr, n int32, at int64) int32 {
+			if v.failsRead(f.name, at) {
+				return lib.SQLITE_IOERR_CORRUPTFS
+			}
+			return goFunc[func(*libc.TLS, uintptr, uintptr, int32, int64) int32](f.base.FxRead)(tls, file, data, n, at)
+		})
+	}
 	own.FxTruncate = cFunc(v, func(tls *libc.TLS, file uintptr, size int64) int32 {
 		return v.do(fileOp{"truncate", f.name, size, nil}, func() int32 {
 			return goFunc[func(*libc.TLS, uintptr, int64) int32](f.base.FxTruncate)(tls, file, size)

@@ -18,6 +18,7 @@ const (
 	groupLen    = 256                    // requests in one commit
 	groupTime   = 10 * time.Millisecond  // time after which no more requests join a group
 	reopenEvery = 500 * time.Millisecond // interval for reopening a failed database
+	rereadTime  = 3 * time.Second        // how long the start waits for the end of read errors
 )
 
 // The states of a request.
@@ -49,7 +50,7 @@ type writer struct {
 	stop   chan struct{} // closed by close
 	exited chan struct{} // closed when the goroutine has ended
 	broken atomic.Pointer[error]
-	damage atomic.Pointer[error] // the end of the feed is unreadable, so no change can be recorded
+	damage atomic.Pointer[error] // the end of the feed was unreadable at the start, so no change can be recorded
 
 	// Owned by the writer's goroutine.
 	c       *sqlite3.Conn
@@ -78,27 +79,22 @@ func newWriter(s *Store) (*writer, error) {
 		answered: make(chan struct{}),
 	}
 	close(w.answered)
-	if err := w.open(); err != nil {
+	if err := w.open(w.firstPosition); err != nil {
 		return nil, err
 	}
 	go w.loop()
 	return w, nil
 }
 
-// open connects and reads the state of the last commit.
-func (w *writer) open() error {
+// open connects, and calls position to read the state of the last commit.
+func (w *writer) open(position func() error) error {
 	c, err := w.s.connect(w.s.o.WriterCache)
 	if err != nil {
 		return err
 	}
 	w.c = c
 	w.zeroing = false
-	err = w.position()
-	if isCorrupt(err) { // the mail may still be readable
-		damage := fmt.Errorf("the database is damaged (docs/guides/damaged-store.md): %w", err)
-		w.damage.Store(&damage)
-		err = nil
-	}
+	err = position()
 	if err == nil { // the first read has opened the log
 		err = c.BufferLog()
 	}
@@ -107,6 +103,33 @@ func (w *writer) open() error {
 		return errors.Join(err, c.Close())
 	}
 	return nil
+}
+
+// firstPosition is position for the start. Damage is no error then, since the mail may still be
+// readable. But the store stays read-only, so firstPosition first waits whether read errors pass.
+func (w *writer) firstPosition() error {
+	began := time.Now()
+	for {
+		failedBefore := w.c.FailedReads()
+		err := w.position()
+		if !isCorrupt(err) {
+			return err
+		}
+		mayPass := w.c.FailedReads() > failedBefore
+		if !mayPass || time.Since(began) >= rereadTime {
+			w.damage.Store(new(withDamageGuide(err)))
+			return nil
+		}
+		time.Sleep(reopenEvery)
+	}
+}
+
+// withDamageGuide adds the link to the manual to an error that means a damaged database.
+func withDamageGuide(err error) error {
+	if !isCorrupt(err) {
+		return err
+	}
+	return fmt.Errorf("the database is damaged (docs/guides/damaged-store.md): %w", err)
 }
 
 // position reads seq and commits from the database, as the last commit left them.
@@ -238,7 +261,13 @@ func (w *writer) loop() {
 		close(w.exited)
 	}()
 	for {
+		var retry <-chan time.Time
+		if w.c == nil { // a node that is not ready may get no request
+			retry = time.After(reopenEvery)
+		}
 		select {
+		case <-retry:
+			_ = w.reopen() // Ready reports the error
 		case r := <-w.queue:
 			w.group(r)
 		case f := <-w.idle:

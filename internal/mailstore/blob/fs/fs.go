@@ -175,14 +175,23 @@ type opened struct {
 
 func (o *opened) Size() int64 { return o.size }
 
-// ReadAt marks the outage of a file server, because callers take errors without a Kind for damage.
-// EIO is a bad sector on a local disk, but a timeout on a soft NFS mount.
+// ReadAt marks the outage of a file server, and repeats a read after any other error, because callers
+// take errors without a Kind for damage.
 func (o *opened) ReadAt(p []byte, off int64) (int, error) {
 	n, err := o.File.ReadAt(p, off)
-	if disconnected(err) || o.shared && errors.Is(err, syscall.EIO) {
+	if err != nil && err != io.EOF && !o.isOutage(err) {
+		n, err = o.File.ReadAt(p, off)
+	}
+	if o.isOutage(err) {
 		return n, failure("read blob", err)
 	}
 	return n, err
+}
+
+// isOutage reports whether a read has failed because of the file server. EIO is a bad sector on a local
+// disk, but a timeout on a soft NFS mount.
+func (o *opened) isOutage(err error) bool {
+	return disconnected(err) || o.shared && errors.Is(err, syscall.EIO)
 }
 
 // disconnected reports whether a network file system has lost its server.

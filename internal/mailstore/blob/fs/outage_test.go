@@ -36,3 +36,29 @@ func TestReadDuringOutage(t *testing.T) {
 		}
 	}
 }
+
+// A flakyFile fails its first read.
+type flakyFile struct {
+	File
+	err error
+}
+
+func (f *flakyFile) ReadAt(p []byte, _ int64) (int, error) {
+	err := f.err
+	f.err = nil
+	if err != nil {
+		return 0, err
+	}
+	return copy(p, "mail"), nil
+}
+
+func TestReadFailsOnce(t *testing.T) {
+	for _, fault := range []error{syscall.EIO, syscall.ENOMEM, syscall.EAGAIN} {
+		b := &opened{File: &flakyFile{err: fault}}
+		got := make([]byte, 4)
+		_, err := b.ReadAt(got, 0)
+		if err != nil || string(got) != "mail" {
+			t.Errorf("after %v: got %q and %v", fault, got, err)
+		}
+	}
+}

@@ -25,6 +25,7 @@ type Conn struct {
 	live  sync.Mutex // held by Close and by Interrupt
 	slot  uintptr    // room for a pointer that SQLite returns
 	stmts map[string]*Stmt
+	vfs   *rereader
 	log   *logBuffer // nil without BufferLog
 }
 
@@ -61,16 +62,13 @@ func (c *Conn) open(path, vfs string, flags int32) error {
 		return err
 	}
 	defer libc.Xfree(c.tls, name)
-	var layer uintptr
-	if vfs != "" {
-		if layer, err = libc.CString(vfs); err != nil {
-			return err
-		}
-		defer libc.Xfree(c.tls, layer)
+	c.vfs, err = newRereader(c.tls, vfs)
+	if err != nil {
+		return err
 	}
 	*(*uintptr)(pointer(c.slot)) = 0
 	// One goroutine at a time uses the connection, so SQLite needs no mutex of its own.
-	rc := lib.Xsqlite3_open_v2(c.tls, name, c.slot, flags|lib.SQLITE_OPEN_NOMUTEX, layer)
+	rc := lib.Xsqlite3_open_v2(c.tls, name, c.slot, flags|lib.SQLITE_OPEN_NOMUTEX, c.vfs.name)
 	c.db = *(*uintptr)(pointer(c.slot)) // set even if opening failed
 	if rc != lib.SQLITE_OK {
 		return c.fail(rc)
@@ -118,6 +116,9 @@ func (c *Conn) Close() error {
 	}
 	if c.log != nil {
 		c.log.free()
+	}
+	if c.vfs != nil {
+		c.vfs.free(c.tls)
 	}
 	libc.Xfree(c.tls, c.slot)
 	c.tls.Close()

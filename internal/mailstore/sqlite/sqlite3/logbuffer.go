@@ -78,26 +78,26 @@ func (b *logBuffer) methods() *lib.Tsqlite3_io_methods {
 // install replaces the methods of the file that depend on its contents.
 func (b *logBuffer) install() {
 	m := *b.methods()
-	m.FxWrite = cFunc(b, b.write)
-	m.FxRead = cFunc(b, func(tls *libc.TLS, file, to uintptr, n int32, at int64) int32 {
+	m.FxWrite = cFunc(&b.funcs, b.write)
+	m.FxRead = cFunc(&b.funcs, func(tls *libc.TLS, file, to uintptr, n int32, at int64) int32 {
 		if rc := b.flush(tls); rc != lib.SQLITE_OK {
 			return rc
 		}
 		return goFunc[func(*libc.TLS, uintptr, uintptr, int32, int64) int32](b.methods().FxRead)(tls, file, to, n, at)
 	})
-	m.FxSync = cFunc(b, func(tls *libc.TLS, file uintptr, flags int32) int32 {
+	m.FxSync = cFunc(&b.funcs, func(tls *libc.TLS, file uintptr, flags int32) int32 {
 		if rc := b.flush(tls); rc != lib.SQLITE_OK {
 			return rc
 		}
 		return goFunc[func(*libc.TLS, uintptr, int32) int32](b.methods().FxSync)(tls, file, flags)
 	})
-	m.FxTruncate = cFunc(b, func(tls *libc.TLS, file uintptr, size int64) int32 {
+	m.FxTruncate = cFunc(&b.funcs, func(tls *libc.TLS, file uintptr, size int64) int32 {
 		if rc := b.flush(tls); rc != lib.SQLITE_OK {
 			return rc
 		}
 		return goFunc[func(*libc.TLS, uintptr, int64) int32](b.methods().FxTruncate)(tls, file, size)
 	})
-	m.FxFileSize = cFunc(b, func(tls *libc.TLS, file, to uintptr) int32 {
+	m.FxFileSize = cFunc(&b.funcs, func(tls *libc.TLS, file, to uintptr) int32 {
 		if rc := b.flush(tls); rc != lib.SQLITE_OK {
 			return rc
 		}
@@ -147,14 +147,3 @@ func (b *logBuffer) free() {
 	libc.Xfree(b.tls, b.data)
 	libc.Xfree(b.tls, b.own)
 }
-
-// cFunc returns a Go function in the form in which C memory refers to functions. b keeps the
-// function alive.
-func cFunc[F any](b *logBuffer, f F) uintptr {
-	p := &struct{ f F }{f}
-	b.funcs = append(b.funcs, p)
-	return *(*uintptr)(unsafe.Pointer(p))
-}
-
-// goFunc is the reverse of cFunc.
-func goFunc[F any](p uintptr) F { return *(*F)(unsafe.Pointer(&p)) }
