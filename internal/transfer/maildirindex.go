@@ -21,7 +21,9 @@ type maildirIndex struct {
 }
 
 // readIndex opens a file of a Maildir and calls f with it. If the file is missing, readIndex does
-// nothing. If f fails, the error is a Doubt: the messages can be imported without this file.
+// nothing. If f does not understand the content, the error is a Doubt: the messages can be imported
+// without this file. An error of reading is no Doubt: a later import may be able to read the file, but
+// would not add its keywords to the messages of this one.
 func readIndex(path, name string, f func(io.Reader) error) error {
 	file, err := os.Open(filepath.Join(path, name))
 	if errors.Is(err, fs.ErrNotExist) {
@@ -31,14 +33,39 @@ func readIndex(path, name string, f func(io.Reader) error) error {
 		return err
 	}
 	defer file.Close()
-	if err := f(file); err != nil {
+	r := &watchedReader{r: file}
+	err = f(r)
+	if r.err != nil {
+		return r.err
+	}
+	if err != nil {
 		return &Doubt{fmt.Sprintf("%q was not used: %v", file.Name(), err)}
 	}
 	return nil
 }
 
-// readMaildirIndex reads all index files of a Maildir. It returns an error only if there is no
-// permission to read them, because the user can change that before the import.
+// A watchedReader keeps the error of its reader, which a parser may take for the end of the file.
+type watchedReader struct {
+	r   io.Reader
+	err error
+}
+
+func (w *watchedReader) Read(p []byte) (int, error) {
+	n, err := w.r.Read(p)
+	if err != nil && err != io.EOF {
+		w.err = err
+	}
+	return n, err
+}
+
+// isDoubt reports whether err is a Doubt.
+func isDoubt(err error) bool {
+	_, ok := errors.AsType[*Doubt](err)
+	return ok
+}
+
+// readMaildirIndex reads all index files of a Maildir. It returns an error only if one of them
+// cannot be read, because the user can change that before the import.
 func readMaildirIndex(path string) (x maildirIndex, err error) {
 	uids := func(r io.Reader) error {
 		if x.Validity != 0 {
@@ -89,6 +116,8 @@ func (x *maildirIndex) readFurtherKeywords(path string) error {
 		}
 	}
 	switch {
+	case err != nil && !isDoubt(err):
+		return err
 	case err != nil:
 	case !index.current:
 		err = fmt.Errorf("%s or its log is not in the Maildir", dovecotIndexFile)

@@ -65,7 +65,7 @@ func (m mboxFile) items() iter.Seq2[Item, error] {
 		var index *mozillaIndex
 		if m.index != nil {
 			index, err = m.index()
-			if err != nil && !yield(Item{}, err) {
+			if err != nil && (!yield(Item{}, err) || !isDoubt(err)) { // see readIndex
 				return
 			}
 		}

@@ -50,7 +50,7 @@ func byNumber(a, b messageFile) int {
 func messageItems(files []messageFile) iter.Seq2[Item, error] {
 	return func(yield func(Item, error) bool) {
 		sequences, err := readMHFlags(filepath.Dir(files[0].path))
-		if err != nil && !yield(Item{}, err) {
+		if err != nil && (!yield(Item{}, err) || !isDoubt(err)) { // see readIndex
 			return
 		}
 		copies := make(copies)

@@ -2,12 +2,8 @@ package transfer
 
 import (
 	"bufio"
-	"errors"
 	"fmt"
 	"io"
-	"io/fs"
-	"os"
-	"path/filepath"
 	"strconv"
 	"strings"
 
@@ -30,20 +26,15 @@ const maxSequences = 16 << 20
 type mhFlags map[string]imap.UIDSet // by the name of the sequence; each number plus 1, as 0 would mean *
 
 // readMHFlags reads the sequences of a folder. Without a sequences file, it returns nil.
-func readMHFlags(folder string) (mhFlags, error) {
-	file, err := os.Open(filepath.Join(folder, mhSequencesFile))
-	if errors.Is(err, fs.ErrNotExist) {
-		return nil, nil
+func readMHFlags(folder string) (flags mhFlags, err error) {
+	err = readIndex(folder, mhSequencesFile, func(r io.Reader) (err error) {
+		flags, err = parseMHFlags(r)
+		return err
+	})
+	if isDoubt(err) {
+		return nil, &Doubt{"flags are missing: " + err.Error()}
 	}
-	var flags mhFlags
-	if err == nil {
-		defer file.Close()
-		flags, err = parseMHFlags(file)
-	}
-	if err != nil {
-		return nil, &Doubt{fmt.Sprintf("flags are missing: %q was not used: %v", filepath.Join(folder, mhSequencesFile), err)}
-	}
-	return flags, nil
+	return flags, err
 }
 
 // parseMHFlags reads lines such as "unseen: 3 5-7". A long line may continue on the next one, which

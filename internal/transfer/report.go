@@ -76,7 +76,7 @@ func (d *Doubt) Error() string { return d.Text }
 // failed counts an error that Folder.Items has returned. The result warn is true if the user should
 // get a warning.
 func (c *Count) failed(err error) (warn bool) {
-	if _, ok := errors.AsType[*Doubt](err); ok {
+	if isDoubt(err) {
 		c.Doubts++
 		return true
 	}
