@@ -99,14 +99,9 @@ func TestBouncerRefuses(t *testing.T) {
 		return strings.Contains(err.Error(), "default_pool_size")
 	})
 	secret := url[strings.Index(url, "starling:")+9 : strings.IndexByte(url, '@')]
-	database := url[strings.LastIndexByte(url, '/')+1 : strings.IndexByte(url, '?')]
-	for what, url := range map[string]string{
-		"wrong password":   strings.Replace(url, secret, "wrong", 1),
-		"missing database": strings.Replace(url, database+"?", "missing?", 1),
-	} {
-		if _, err := Open(t.Context(), Options{URL: url, Blobs: blobs(t)}); !Refused(err) {
-			t.Errorf("%s: %v", what, err)
-		}
+	_, err := Open(t.Context(), Options{URL: strings.Replace(url, secret, "wrong", 1), Blobs: blobs(t)})
+	if !Refused(err) {
+		t.Errorf("wrong password: %v", err)
 	}
 }
 

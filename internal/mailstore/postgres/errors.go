@@ -1,9 +1,11 @@
 package postgres
 
 import (
+	"cmp"
 	"context"
 	"crypto/tls"
 	"errors"
+	"slices"
 	"strings"
 
 	"github.com/jackc/pgx/v5/pgconn"
@@ -72,8 +74,14 @@ func (e *connError) Unwrap() error { return e.err }
 // not count.
 func severed(err error) bool {
 	pg, ok := errors.AsType[*pgconn.PgError](err)
-	fatal := ok && (pg.Severity == "FATAL" || pg.Severity == "PANIC")
-	return !has[*mailbox.Error](err) && (has[*connError](err) || fatal)
+	return !has[*mailbox.Error](err) && (has[*connError](err) || ok && isFatal(pg))
+}
+
+// isFatal reports whether the server closes the connection after this error. PostgreSQL translates
+// the field Severity. PgBouncer does not, and sends only that field.
+func isFatal(pg *pgconn.PgError) bool {
+	severity := cmp.Or(pg.SeverityUnlocalized, pg.Severity)
+	return severity == "FATAL" || severity == "PANIC"
 }
 
 // unanswered reports whether the connection was lost after the statements were sent.
@@ -137,13 +145,19 @@ func refuse(kind mailbox.Kind, op, text string) error {
 	return &mailbox.Error{Kind: kind, Op: op, Text: text}
 }
 
+// bouncerRefusals are PgBouncer's texts for a wrong user or password.
+var bouncerRefusals = []string{"password authentication failed", "SASL authentication failed", "certificate authentication failed",
+	`"trust" authentication failed`, "PAM authentication failed"}
+
 // Refused reports whether Open has failed because the server, or a proxy in front of it, refuses
 // this node. Unlike an outage, this does not end by itself.
 func Refused(err error) bool {
 	switch stateOf(err) {
-	case "08P01": // PgBouncer uses this state for everything, so that only the text tells an outage from a refusal
+	case "08P01":
+		// PgBouncer uses this state for everything. Its own texts are never translated. Those that it
+		// passes on from PostgreSQL may be, so they count as outages.
 		pg, _ := errors.AsType[*pgconn.PgError](err)
-		return strings.Contains(pg.Message, "authentication failed") || strings.HasSuffix(pg.Message, "does not exist")
+		return slices.Contains(bouncerRefusals, pg.Message) || strings.HasPrefix(pg.Message, "no such database")
 	case "28P01", // wrong password
 		"28000", // no such user, or not allowed from this address
 		"3D000", // no such database

@@ -39,6 +39,8 @@ func (s *Store) configure(c *pgxpool.Config) {
 		return checkVersion(c.ParameterStatus("server_version"))
 	}
 	c.ConnConfig.OnNotice = noteCancelledWait
+	// The default of pgx compares the translated severity.
+	c.ConnConfig.OnPgError = func(_ *pgconn.PgConn, pg *pgconn.PgError) (keepOpen bool) { return !isFatal(pg) }
 	given := c.ConnConfig.RuntimeParams
 	if _, ok := given["application_name"]; !ok {
 		given["application_name"] = "starling"
