@@ -37,6 +37,8 @@ func (d *LDAP) bindError(controls []ldap.Control, err error) error {
 		return fmt.Errorf("%w: %w", d.refusalReason(err), err)
 	case ldap.IsErrorAnyOf(err, ldap.LDAPResultUnwillingToPerform, ldap.LDAPResultConstraintViolation):
 		return fmt.Errorf("%w: %w", auth.ErrDisabled, err) // locked, by 389 Directory Server
+	case ldap.IsErrorWithCode(err, ldap.LDAPResultInsufficientAccessRights):
+		return fmt.Errorf("%w: %w", auth.ErrDisabled, err) // authentik: the user may not use this application
 	}
 	return fmt.Errorf("bind as the user: %w", err)
 }
@@ -46,6 +48,7 @@ var wrongCredentialCodes = []uint16{
 	ldap.LDAPResultInvalidCredentials,
 	ldap.LDAPResultInappropriateAuthentication,
 	ldap.LDAPResultNoSuchObject,
+	ldap.LDAPResultInvalidDNSyntax, // OpenLDAP: the attribute in user_dn does not allow this login name
 }
 
 // refusalReason returns the meaning of an error with one of wrongCredentialCodes.
