@@ -69,7 +69,7 @@ func (s *Service) send(ctx context.Context, d *Device, p payload) error {
 // offers reports whether the operator allows the device's server.
 func (s *Service) offers(d *Device) bool {
 	if d.Kind == Apple {
-		return s.apple.Load() != nil
+		return s.o.AppleCertificate != "" // also before Start has read it
 	}
 	return slices.Contains(s.o.Servers, Server{d.Kind, d.Server})
 }
