@@ -84,10 +84,20 @@ type result struct {
 	Error  struct{ Type, Reason string }
 }
 
+func (r *result) succeeded() bool { return r.Status >= 200 && r.Status < 300 }
+
+func (r *result) refusal() *refusal { return &refusal{r.Status, r.Error.Type + ": " + r.Error.Reason} }
+
+// changeFailed returns an error after which the durable group tries again until it succeeds.
+func changeFailed(cause error) error {
+	return &mailbox.Error{Kind: mailbox.Unavailable, Op: "change search index", Err: cause}
+}
+
 // send sends the collected changes. If the engine will never accept the document of a message, send
 // stores the document without text. Then every search returns this message, because the engine
 // cannot know if it matches. If the engine refuses even that, something is wrong with its index, so
 // the error is of kind Unavailable: the messages stay unindexed, and their events are tried again.
+// The same holds for a deletion that the engine refuses, as it does while its disk is full.
 func (b *bulk) send(ctx context.Context) error {
 	if len(b.uids) == 0 {
 		return nil
@@ -104,17 +114,20 @@ func (b *bulk) send(ctx context.Context) error {
 	b.lines.Reset()
 	b.uids = nil
 	if answer.Errors == nil || len(answer.Items) != len(uids) {
-		return &mailbox.Error{Kind: mailbox.Unavailable, Op: "change search index", Err: errIncomplete}
+		return changeFailed(errIncomplete)
 	}
 	again := &bulk{Index: b.Index, box: b.box, build: b.build, withoutText: true}
 	for i, item := range answer.Items {
-		r := item.Index
-		if r == nil || r.Status >= 200 && r.Status < 300 {
-			continue // a message to be deleted may be missing
+		deletion := item.Delete
+		if deletion != nil && !deletion.succeeded() && deletion.Status != http.StatusNotFound {
+			return changeFailed(deletion.refusal())
 		}
-		err := &refusal{r.Status, r.Error.Type + ": " + r.Error.Reason}
+		if item.Index == nil || item.Index.succeeded() {
+			continue
+		}
+		err := item.Index.refusal()
 		if b.withoutText || err.kind() != mailbox.Cannot {
-			return &mailbox.Error{Kind: mailbox.Unavailable, Op: "change search index", Err: err}
+			return changeFailed(err)
 		}
 		b.unreadable.Add(1)
 		b.warn(b.box, uids[i], err)

@@ -1,6 +1,7 @@
 package opensearch
 
 import (
+	"cmp"
 	"context"
 	"crypto/x509"
 	"fmt"
@@ -231,5 +232,32 @@ func TestRefusedChanges(t *testing.T) {
 	answers = []string{`{"errors":true,"items":[` + refused + `,` + refused + `]}`}
 	if err := send(); mailbox.KindOf(err) != mailbox.Unavailable || !strings.Contains(err.Error(), "odd") || len(bodies) != 2 {
 		t.Errorf("%v after %d requests, want an error after 2", err, len(bodies))
+	}
+}
+
+// A deletion that the engine has not done is an outage, so the durable group repeats it without limit.
+func TestRefusedDeletions(t *testing.T) {
+	const blocked = `"error":{"type":"cluster_block_exception","reason":"read-only"}`
+	for answer, repeats := range map[string]bool{
+		`{"errors":true,"items":[{"delete":{"status":429,` + blocked + `}}]}`: true,
+		`{"errors":true,"items":[{"delete":{"status":403,` + blocked + `}}]}`: true,
+		`{"errors":true,"items":[{"delete":{"status":400}}]}`:                 true,
+		`{"errors":false,"items":[{"delete":{"status":404}}]}`:                false,
+		`{"errors":false,"items":[{"delete":{"status":200}}]}`:                false,
+		`{"timed_out":false,"failures":[{"status":429}]}`:                     true,
+		`{"timed_out":true,"failures":[]}`:                                    true,
+		`{"timed_out":false,"failures":[]}`:                                   false,
+	} {
+		x := newFake(t, Options{}, func(w http.ResponseWriter, _ *http.Request) { _, _ = io.WriteString(w, answer) })
+		var err error
+		if strings.Contains(answer, "items") {
+			b := &bulk{Index: x, box: mailbox.ID{1}, build: "b"}
+			err = cmp.Or(b.delete(t.Context(), 1), b.send(t.Context()))
+		} else {
+			err = x.remove(t.Context(), mailbox.ID{1})
+		}
+		if (err != nil) != repeats || repeats && mailbox.KindOf(err) != mailbox.Unavailable {
+			t.Errorf("%s: got %v", answer, err)
+		}
 	}
 }

@@ -41,14 +41,12 @@ func (m *Maintainer) Status(ctx context.Context, box mailbox.ID) (status search.
 	if err != nil || !s.exists() {
 		return status, err
 	}
-	build := object{"term": object{"build": s.Build}}
-	done := object{"range": object{"uid": object{"lte": s.Done}}} // messages are written before their state
-	indexed := all(ofMailbox(box), build, done)
+	indexed := s.indexed(box)
 	status.Indexed, err = m.count(ctx, box, indexed)
 	if err != nil {
 		return status, err
 	}
-	status.Any, err = m.count(ctx, box, all(indexed, object{"term": object{"any": true}}))
+	status.Any, err = m.count(ctx, box, all(indexed, withoutText()))
 	if err != nil {
 		return status, err
 	}
@@ -133,9 +131,27 @@ func (m *Maintainer) Verify(ctx context.Context, box mailbox.ID) (faults []strin
 		return nil, err
 	}
 	missing, _, err := m.compare(ctx, box)
+	if err != nil {
+		return nil, err
+	}
 	if len(missing) > 0 {
 		const text = "the index lacks %d messages, for example the message with UID %d"
 		faults = append(faults, fmt.Sprintf(text, uidset.Count(missing), missing[0].Start))
 	}
+	emptied, err := m.countEmptied(ctx, box)
+	if emptied > 0 {
+		const text = "the index has lost the text of %d messages, as after the engine's _reindex, so each search reads them"
+		faults = append(faults, fmt.Sprintf(text, emptied))
+	}
 	return faults, err
+}
+
+// countEmptied returns the number of messages that were indexed with their text, but lack it now.
+func (m *Maintainer) countEmptied(ctx context.Context, box mailbox.ID) (int, error) {
+	s, err := m.refreshedState(ctx, box)
+	if err != nil || !s.exists() {
+		return 0, err
+	}
+	hadText := not(object{"term": object{"any": true}})
+	return m.count(ctx, box, all(s.indexed(box), hadText, withoutText()))
 }

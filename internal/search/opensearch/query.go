@@ -19,6 +19,12 @@ const (
 // ofMailbox matches the documents of a mailbox.
 func ofMailbox(box mailbox.ID) object { return object{"term": object{"mailbox": box.String()}} }
 
+// withoutText matches the messages whose text the engine lacks: those with document.Any, and all that
+// the engine has copied by _reindex or _update_by_query, since the text is not in _source.
+func withoutText() object { return not(object{"exists": object{"field": "header"}}) }
+
+func not(condition object) object { return object{"bool": object{"must_not": condition}} }
+
 func all(conditions ...object) object {
 	switch len(conditions) {
 	case 0:

@@ -37,7 +37,7 @@ func (x *Index) Search(ctx context.Context, box mailbox.ID, uids imap.UIDSet, ke
 	}
 	limited, stop := context.WithTimeout(ctx, x.o.Timeout)
 	defer stop()
-	found, rest, err := x.find(limited, box, uids, anyOf(object{"term": object{"any": true}}, condition))
+	found, rest, err := x.find(limited, box, uids, anyOf(withoutText(), condition))
 	if err != nil {
 		if mailbox.KindOf(err) == mailbox.Unavailable && ctx.Err() == nil {
 			x.retryAt.Store(time.Now().Add(retryDelay).UnixNano())

@@ -34,6 +34,13 @@ type version struct {
 
 func (s *state) exists() bool { return s.version.Term > 0 }
 
+// indexed matches the messages of a mailbox that this state covers.
+func (s *state) indexed(box mailbox.ID) object {
+	build := object{"term": object{"build": s.Build}}
+	done := object{"range": object{"uid": object{"lte": s.Done}}} // messages are written before their state
+	return all(ofMailbox(box), build, done)
+}
+
 // path returns the path for a request about the documents of one mailbox. All these documents have
 // the same routing, so that they are in one shard.
 func (x *Index) path(what string, box mailbox.ID) string {
@@ -99,15 +106,23 @@ func (x *Index) remove(ctx context.Context, box mailbox.ID) error {
 	return x.deleteWhere(ctx, box, ofMailbox(box))
 }
 
-// deleteWhere deletes the documents of a mailbox that match a query.
+// deleteWhere deletes the documents of a mailbox that match a query. If some of them may be left, the
+// error is of kind Unavailable, so that the deletion is repeated.
 func (x *Index) deleteWhere(ctx context.Context, box mailbox.ID, query object) error {
+	var answer struct {
+		TimedOut bool `json:"timed_out"`
+		Failures []struct{}
+	}
 	err := x.refresh(ctx) // otherwise it would miss the newest documents
 	if err == nil {
 		path := x.path("_delete_by_query", box) + "&conflicts=proceed&refresh=true"
-		err = x.client.do(ctx, writeTimeout, http.MethodPost, path, object{"query": query}, nil)
+		err = x.client.do(ctx, writeTimeout, http.MethodPost, path, object{"query": query}, &answer)
 	}
 	if refused(err, http.StatusNotFound) {
 		return nil // there is no index
+	}
+	if err == nil && (answer.TimedOut || len(answer.Failures) > 0) {
+		return changeFailed(errors.New("the search engine has not deleted all documents"))
 	}
 	return err
 }

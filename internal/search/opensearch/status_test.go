@@ -45,7 +45,7 @@ func TestStatusAgreesWithSearch(t *testing.T) {
 	for _, last := range []imap.UID{messages / 2, messages} {
 		b := &bulk{Index: p.Index, box: p.box, build: s.Build}
 		for uid := s.Done + 1; uid <= last; uid++ {
-			p.must(b.index(p.ctx, &document{UID: uid, Body: "text"}))
+			p.must(b.index(p.ctx, &document{UID: uid, Header: "subject", Body: "text"}))
 		}
 		p.must(b.send(p.ctx))
 		compareAroundRefresh("messages")
@@ -56,4 +56,30 @@ func TestStatusAgreesWithSearch(t *testing.T) {
 	if indexed, waiting := p.check(); indexed != messages || waiting != 0 {
 		t.Errorf("in the end: %d indexed, %d waiting", indexed, waiting)
 	}
+}
+
+// The engine's _update_by_query, like its _reindex, writes the documents again without their text.
+func TestDocumentsLoseTheirText(t *testing.T) {
+	const messages = 2 * fewMessages
+	p := newTestMailbox(t)
+	p.add(slices.Repeat([]string{"Subject: x\r\n\r\ninvoice\r\n"}, messages-1)...)
+	p.add("\r\n") // an empty text is not a lost one
+	m := p.Maintainer(0, func(int) {})
+	expect := func(moment string, withoutText int) {
+		t.Helper()
+		faults, err := m.Verify(p.ctx, p.box)
+		p.must(err)
+		status, err := m.Status(p.ctx, p.box)
+		p.must(err)
+		read := int(uidset.Count(p.search(body("absent"))))
+		if read != withoutText || status.Any != withoutText || (len(faults) > 0) != (withoutText > 0) {
+			t.Errorf("%s: a search reads %d messages; got %+v and the faults %q", moment, read, status, faults)
+		}
+	}
+	p.must(m.Complete(p.ctx, p.box))
+	expect("at first", 0)
+	p.must(p.client.do(p.ctx, writeTimeout, http.MethodPost, "/"+p.name+"/_update_by_query?refresh=true", nil, nil))
+	expect("after the copy", messages)
+	p.must(m.Rebuild(p.ctx, p.box))
+	expect("after a rebuild", 0)
 }
