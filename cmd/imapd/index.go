@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"io"
 	"slices"
+	"strings"
 
 	"github.com/spf13/cobra"
 
@@ -30,7 +31,7 @@ OpenSearch has lost single documents, searches miss them until "imapd index fix"
   INDEXED    messages in the index; some of them may be expunged
   UNINDEXED  newer messages, which each search reads; the server indexes 64 at a time
   ALWAYS     indexed messages that each search must still read, because they could not be
-             read or have too much text
+             read, have too much text, or have lost their text in OpenSearch
   SIZE       of the index`,
 		Example: `  imapd index status
   imapd index status --user alice@example.org`,
@@ -38,7 +39,8 @@ OpenSearch has lost single documents, searches miss them until "imapd index fix"
 		Use:   "rebuild",
 		Short: "Build a new index",
 		Long: `Build a new index of each selected mailbox, mailbox by mailbox. After an interruption, the
-remaining mailboxes keep their old index.`,
+remaining mailboxes keep their old index. In the end, the command clears the cached search results
+of all nodes, and names the nodes that it cannot reach.`,
 		Example: `  imapd index rebuild --user alice@example.org --mailbox Archive
   imapd index rebuild --all --rate 500
   imapd index rebuild --all --continue`,
@@ -54,7 +56,7 @@ corrects them.`,
 		Use:   "fix",
 		Short: "Verify the index, and correct it",
 		Long: `Verify the index of each selected mailbox, and rebuild it if it has faults. Then index the
-messages that are missing.`,
+messages that are missing, and clear the nodes' cached search results as "imapd index rebuild" does.`,
 		Example: `  imapd index fix --all`,
 	}))
 }
@@ -92,10 +94,13 @@ func (a *app) index(w admin.IndexWork) error {
 	w.Sum = w.User == "" && !a.json
 	var p *progress
 	var out []admin.IndexReport
+	var uncleared []string
 	err := each(a, w, func(r admin.IndexReport) {
 		switch {
 		case r.State != nil:
 			out = append(out, r)
+		case r.Uncleared != nil:
+			uncleared = r.Uncleared
 		case r.Read > 0 && p != nil:
 			p.add(r.User+" "+r.Mailbox, int64(r.Read))
 		case r.Total > 0 && w.Do != admin.IndexStatus:
@@ -105,6 +110,7 @@ func (a *app) index(w admin.IndexWork) error {
 	if p != nil {
 		p.finish()
 	}
+	a.warnOfCachedSearches(uncleared)
 	if err != nil {
 		if p != nil && w.Do == admin.IndexRebuild {
 			err = fmt.Errorf("%w\nThe remaining mailboxes keep their old index. Run the command again to rebuild them", err)
@@ -112,6 +118,18 @@ func (a *app) index(w admin.IndexWork) error {
 		return err
 	}
 	return a.showIndex(w, out)
+}
+
+// warnOfCachedSearches names the nodes that may still answer searches from the old index.
+func (a *app) warnOfCachedSearches(nodes []string) {
+	switch {
+	case slices.Contains(nodes, admin.AllNodes):
+		fmt.Fprintln(a.stderr, `warning: no server runs here, so running nodes keep their cached search results. `+
+			`Run "imapd index fix" on one of them.`)
+	case len(nodes) > 0:
+		fmt.Fprintf(a.stderr, "warning: the cached search results of these nodes were not cleared: %s. "+
+			"If they are running, restart them.\n", strings.Join(nodes, ", "))
+	}
 }
 
 // showIndex prints the state of each mailbox's index. It returns an error if there were failures or

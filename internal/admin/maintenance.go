@@ -142,7 +142,14 @@ type IndexReport struct {
 	State   *IndexedText `json:"state,omitempty"` // at the end of the work
 	// Summed is the number of mailboxes in State, if the report is that of IndexWork.Sum.
 	Summed int `json:"summed,omitempty"`
+
+	// Uncleared lists the nodes that may still have cached results from the old index. Only the last
+	// report can have this field, and then has no other.
+	Uncleared []string `json:"uncleared,omitempty"`
 }
+
+// AllNodes stands in IndexReport.Uncleared for the nodes that a command without a server cannot reach.
+const AllNodes = "*"
 
 // IndexedText is the state of a mailbox's index.
 type IndexedText struct {
@@ -182,6 +189,7 @@ func (w IndexWork) each(ctx context.Context, s *Service, report func(IndexReport
 	if err != nil {
 		return err
 	}
+	defer w.forgetSearches(ctx, s, report)
 	total := 0
 	for _, b := range boxes {
 		total += b.Messages
@@ -205,6 +213,18 @@ func (w IndexWork) each(ctx context.Context, s *Service, report func(IndexReport
 		report(sum)
 	}
 	return nil
+}
+
+// forgetSearches clears the cached results after work that changes the index, even if it was
+// interrupted. It does not depend on faults: an earlier run may have corrected them.
+func (w IndexWork) forgetSearches(ctx context.Context, s *Service, report func(IndexReport)) {
+	if w.Do == IndexStatus || w.Do == IndexVerify || s.ForgetSearches == nil {
+		return
+	}
+	uncleared := s.ForgetSearches(context.WithoutCancel(ctx))
+	if len(uncleared) > 0 {
+		report(IndexReport{Uncleared: uncleared})
+	}
 }
 
 // stateAfter does the work on one mailbox, and returns the state of its index.

@@ -28,6 +28,12 @@ func (n *clusterStage) answer(ctx context.Context, from string, request []byte) 
 			return nil, nil // the console does not serve yet
 		}
 		return nil, s.forgetConsoleLogins(ctx, string(request[1:]))
+	case nodemsg.ForgetSearches:
+		s := n.server.Load()
+		if s != nil { // otherwise no client has searched yet
+			s.search.forget()
+		}
+		return nil, nil
 	case nodemsg.Backends:
 		s := n.server.Load()
 		if s == nil {

@@ -1,10 +1,14 @@
 package node
 
 import (
+	"context"
 	"fmt"
+	"slices"
 
+	"github.com/starling-mail/starling/internal/admin/connections"
 	"github.com/starling-mail/starling/internal/config"
 	"github.com/starling-mail/starling/internal/events/durable"
+	"github.com/starling-mail/starling/internal/format/nodemsg"
 	"github.com/starling-mail/starling/internal/mailstore"
 	"github.com/starling-mail/starling/internal/network/cafile"
 	"github.com/starling-mail/starling/internal/search"
@@ -72,6 +76,37 @@ func (s *searchIndex) searcher() mailstore.Searcher {
 		return nil
 	}
 	return s.Searcher
+}
+
+// forget clears the cache of results, if there is one.
+func (s *searchIndex) forget() {
+	memory, ok := s.searcher().(*search.Memory)
+	if ok {
+		memory.Forget()
+	}
+}
+
+// forgetSearches implements admin.Service.ForgetSearches.
+func (s *Server) forgetSearches(ctx context.Context) (uncleared []string) {
+	s.search.forget()
+	if s.member == nil {
+		return nil
+	}
+	ctx, cancel := context.WithTimeout(ctx, connections.NodeWait)
+	defer cancel()
+	others := s.otherNodes()
+	errs := nodemsg.AskAll(others, func(node string) error {
+		_, err := s.member.Ask(ctx, node, []byte{nodemsg.ForgetSearches})
+		return err
+	})
+	uncleared = s.missingNodes() // they may be cut off, and still serve clients
+	for i, err := range errs {
+		if err != nil {
+			uncleared = append(uncleared, others[i])
+		}
+	}
+	slices.Sort(uncleared)
+	return slices.Compact(uncleared)
 }
 
 // close stops the work on the index. Call it before the store is closed.

@@ -101,3 +101,10 @@ func (m *Memory) Learn(box mailbox.ID, key imapwire.SearchKey, uids, found imap.
 		m.results.RemoveOldest()
 	}
 }
+
+// Forget removes all results. Those that came from a faulty index may lack messages.
+func (m *Memory) Forget() {
+	m.mu.Lock()
+	defer m.mu.Unlock()
+	m.results = lru.Map[question, result]{}
+}

@@ -33,6 +33,9 @@ const Backends = 'b'
 // Migration checks, pauses and resumes a user who is being migrated, for package internal/node.
 const Migration = 'm'
 
+// ForgetSearches clears a node's cache of search results, for package internal/node.
+const ForgetSearches = 'i'
+
 // Logins tells and asks about recent logins, for package internal/auth/sharedlogins.
 const Logins = 'l'
 
