@@ -96,7 +96,7 @@ func (s *Store) list(ctx context.Context, account mailbox.AccountID, o listOptio
 		return nil, s.noUser(ctx)
 	}
 	var l *listing
-	err := sess.Run(ctx, connpool.Need{}, func(c *imapclient.Conn) error {
+	err := sess.Run(ctx, connpool.Need{Lists: true}, func(c *imapclient.Conn) error {
 		l = &listing{store: s, session: sess, known: s.knownBoxes(sess), counts: o.counts, prefix: o.prefix}
 		return l.ask(ctx, c)
 	})

@@ -150,6 +150,7 @@ func (p *passing) need() connpool.Need {
 		need = p.write.need()
 	}
 	need.Fresh = !p.shares
+	need.Lists = p.names == patterns
 	return need
 }
 

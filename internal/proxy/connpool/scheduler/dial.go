@@ -61,7 +61,8 @@ func (a *Account) dialObstacle(cr *credential, r *request) Obstacle {
 	if !cr.has((*conn).isOpen) {
 		return a.firstDialObstacle(cr, r)
 	}
-	atClientsLimit := cr.hadClients && !r.Fresh && a.counted(cr) >= cr.allowance()
+	needsNew := r.Fresh || cr.has(r.avoids)
+	atClientsLimit := cr.hadClients && !needsNew && a.counted(cr) >= cr.allowance()
 	switch {
 	case atClientsLimit:
 		return Busy
