@@ -57,7 +57,7 @@ func (w *writer) values(list []imapwire.Value) {
 		case imapwire.Quoted:
 			w.passed(v.Text, false, false)
 		case imapwire.Name:
-			sent := string(encodeName(nil, v.Text))
+			sent := w.serverName(v.Text)
 			w.noteMailbox(v.Text, sent)
 			w.passed(sent, false, false)
 		default:

@@ -79,6 +79,8 @@ type Conn struct {
 	delimiter    string // see Delimiter
 	listedRoot   bool   // the server has sent the delimiter, which may be NIL
 
+	encodesHeaders bool // see EnableForNames
+
 	tags     uint64
 	pending  []*pending
 	messages *Messages // of the Fetch in progress

@@ -57,6 +57,10 @@ func (m *Messages) Item() *Item {
 		m.item.Body.c = m.c
 	}
 	switch m.item.Name {
+	case "ENVELOPE", "BODY", "BODYSTRUCTURE":
+		if m.c.encodesHeaders {
+			m.item.Raw = encodeHeaders(m.item.Raw)
+		}
 	case "UID":
 		m.c.uidNext = max(m.c.uidNext, imap.UID(m.item.Number)+1)
 	case "MODSEQ":

@@ -51,7 +51,8 @@ func decodeName(raw []byte, serverSendsUTF8 bool) (string, bool) {
 		return "INBOX", true
 	}
 	if serverSendsUTF8 {
-		return s, validName(s)
+		name := decodeUTF8Name(raw)
+		return name, validName(name) && bytes.IndexByte(raw, 0) < 0
 	}
 	if name, ok := imapwire.DecodeUTF7(s); ok && validName(name) && !strings.ContainsRune(name, verbatim) {
 		return name, true
@@ -77,13 +78,10 @@ func decodeOddName(raw []byte) string {
 				}
 			}
 			name.WriteRune(verbatim)
-		case r == utf8.RuneError && n == 1, r == verbatim, !validName(string(r)):
-			name.WriteRune(verbatim)
-			name.WriteRune(verbatim)
-			r, n = rune(raw[0]), 1
-			if !validName(string(r)) {
-				r += controlSymbols
-			}
+		case needsOctets(r, n):
+			name.WriteString(markOctet(raw[0]))
+			raw, shifted = raw[1:], false
+			continue
 		case r >= utf8.RuneSelf:
 			name.WriteRune(verbatim)
 		}
@@ -93,11 +91,53 @@ func decodeOddName(raw []byte) string {
 	return name.String()
 }
 
-// encodeName appends a name in the form in which the server has sent it.
-func encodeName(dst []byte, name string) []byte {
+// decodeUTF8Name converts a name of a server that sends UTF-8.
+func decodeUTF8Name(raw []byte) string {
+	var name strings.Builder
+	for len(raw) > 0 {
+		r, n := utf8.DecodeRune(raw)
+		if needsOctets(r, n) {
+			name.WriteString(markOctet(raw[0]))
+			n = 1
+		} else {
+			name.WriteRune(r)
+		}
+		raw = raw[n:]
+	}
+	return name.String()
+}
+
+// needsOctets reports whether a result of utf8.DecodeRune cannot stand for itself in a name.
+func needsOctets(r rune, size int) bool {
+	return r == utf8.RuneError && size == 1 || r == verbatim || !validName(string(r))
+}
+
+// markOctet returns the characters that stand for one octet of the server's name.
+func markOctet(octet byte) string {
+	r := rune(octet)
+	if !validName(string(r)) {
+		r += controlSymbols
+	}
+	return string([]rune{verbatim, verbatim, r})
+}
+
+// encodeName appends a name in the form in which a server without UTF-8 has sent it.
+func encodeName(dst []byte, name string) []byte { return appendName(dst, name, imapwire.AppendUTF7) }
+
+// serverName returns a name in the form in which the connection's server has sent it.
+func (w *writer) serverName(name string) string {
+	if !w.e.UTF8 {
+		return string(encodeName(nil, name))
+	}
+	unchanged := func(dst []byte, text string) []byte { return append(dst, text...) }
+	return string(appendName(nil, name, unchanged))
+}
+
+// appendName appends the marked characters of a name as they are, and the others by appendPlain.
+func appendName(dst []byte, name string, appendPlain func([]byte, string) []byte) []byte {
 	for {
 		plain, odd, found := strings.Cut(name, string(verbatim))
-		dst = imapwire.AppendUTF7(dst, plain)
+		dst = appendPlain(dst, plain)
 		if !found {
 			return dst
 		}

@@ -133,10 +133,7 @@ func (w *writer) string(s string) {
 
 // mailbox writes a mailbox name, given in UTF-8.
 func (w *writer) mailbox(name string) {
-	sent := name
-	if !w.e.UTF8 {
-		sent = string(encodeName(nil, name))
-	}
+	sent := w.serverName(name)
 	w.noteMailbox(name, sent)
 	w.string(sent)
 }

@@ -25,7 +25,7 @@ const minSet = 1000
 // Do not enable UTF8=ACCEPT or IMAP4rev2 on its connections. With either extension a server may
 // send UTF-8 in the quoted strings of envelopes. Clients must not get such strings unless they have
 // enabled one of the extensions themselves (RFC 6855 §3). All clients understand the form without
-// UTF-8.
+// UTF-8. The exception is imapclient.Conn.EnableForNames, with which the connection restores that form.
 type fetcher struct {
 	find  func(ctx context.Context, box mailbox.ID) (readTarget, error)
 	cache *cache

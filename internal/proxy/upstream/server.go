@@ -118,10 +118,10 @@ func (sv *server) close() {
 	}
 }
 
-// prepare enables extensions on a new connection. It does not enable UTF8=ACCEPT, because envelopes
-// could then have a form that some clients cannot read.
+// prepare enables extensions on a new connection. It enables UTF8=ACCEPT only where mailbox names need
+// it, because envelopes could then have a form that some clients cannot read.
 func (sv *server) prepare(ctx context.Context, c *imapclient.Conn) error {
-	var cmds []imapclient.Command
+	cmds := c.EnableForNames()
 	caps := c.Caps()
 	if caps.Has(imap.CapEnable) && caps.Has(imap.CapQResync) {
 		// QRESYNC implies CONDSTORE (RFC 7162 §3.2.3). Naming both spares SELECT a parameter on any server.

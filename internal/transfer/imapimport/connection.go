@@ -91,7 +91,7 @@ func (s *connection) login(ctx context.Context) error {
 		}
 	}
 	s.server.reached.Store(true)
-	if err := c.Prepare(ctx); err != nil {
+	if err := c.Prepare(ctx, c.EnableForNames()...); err != nil {
 		c.Close()
 		return err
 	}
