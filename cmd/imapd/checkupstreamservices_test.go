@@ -72,7 +72,7 @@ func TestCheckUpstreamTriesEachProtocol(t *testing.T) {
 		out          string
 	}{
 		{"submission", smtp("XCLIENT ADDR"), 0, `submission +\S+ accepts the login\nverdict +imap, submission: all is well\n$`},
-		{"submission", smtp("DSN"), 0, `advice .*XCLIENT.*smtpd_authorized_xclient_hosts.*\nverdict .*but see the advice`},
+		{"submission", smtp("DSN"), 0, `advice .*XCLIENT.*permit_mynetworks.*any sender address.*smtpd_authorized_xclient_hosts.*\nverdict .*but see the advice`},
 		{"lmtp", lmtp("250 ok"), 0, `verdict +imap, lmtp: all is well\n$`},
 		{"lmtp", lmtp("550 5.1.1 unknown"), exitFaults, `lmtp +\S+ fails: 550 .*\nverdict +lmtp does not work`},
 		{"lmtp", systemUsers, 0, `advice +LMTP accepts ada, but refuses ada@.*auth_username_format.*strip_domain.*\nverdict .*but see the advice`},

@@ -59,6 +59,11 @@ func (p *Proxy) TryService(ctx context.Context, l Login, service passthrough.Ser
 
 // TryDelivery asks the LMTP server whether it accepts mail for a user. It sends no message.
 func (p *Proxy) TryDelivery(ctx context.Context, name, poolMember, hostname string) (Trial, error) {
+	return p.TryRecipient(ctx, name, "", poolMember, hostname)
+}
+
+// TryRecipient is TryDelivery, but offers another recipient to the user's server, unless that is empty.
+func (p *Proxy) TryRecipient(ctx context.Context, name, recipient, poolMember, hostname string) (Trial, error) {
 	r, err := p.routeOn(ctx, withoutClient(name, protocolLMTP), poolMember)
 	if err != nil {
 		return Trial{}, noRecipient(err)
@@ -79,7 +84,9 @@ func (p *Proxy) TryDelivery(ctx context.Context, name, poolMember, hostname stri
 	if config != nil {
 		config.ServerName = cmp.Or(config.ServerName, host)
 	}
-	recipient, _ := cutMaster(r.Upstream, r.LoginName)
+	if recipient == "" {
+		recipient, _ = cutMaster(r.Upstream, r.LoginName)
+	}
 	err = offerRecipient(socket, config, hostname, recipient)
 	return trial, cmp.Or(ctx.Err(), err)
 }

@@ -220,6 +220,13 @@ func (p *proxySetup) LMTPDestinations() string {
 	return strings.Join(hops, ", ")
 }
 
+// LMTPDestinationsHaveNames reports whether Postfix must resolve a next hop. By default it asks only
+// DNS, without search domains, and bounces the mail if the name is not there.
+func (p *proxySetup) LMTPDestinationsHaveNames() bool {
+	isName := func(host string) bool { return !isIPAddress(host) }
+	return slices.ContainsFunc(p.nodesFor(p.MTAs, p.ListenLMTP), isName)
+}
+
 // BalancedServers returns HAProxy's lines for one listener of all nodes.
 func (p *proxySetup) BalancedServers(listener string) []string {
 	var lines []string

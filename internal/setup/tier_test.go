@@ -95,10 +95,11 @@ func TestSetupOfTier(t *testing.T) {
 		}
 	}
 	wantTexts(t, output, true,
-		"#auth_username_format = %Ln\n", "#auth_username_format = %{user | username | lower}\n",
+		" auth_username_format = %Ln\n", " auth_username_format = %{user | username | lower}\n",
+		"20-lmtp.conf", "protocol lmtp {\n      auth_username_format = %{user | lower}\n",
 		"virtual_transport = lmtp:inet:127.0.0.11:0, 127.0.0.12:0\n", "server n2 127.0.0.12:0 port 8993\n",
 		"keep_separator, emulate_utf8 or hide_capabilities, copy these keys")
-	wantTexts(t, output, false, "inet_listener", "keeps the backend's delay")
+	wantTexts(t, output, false, "inet_listener", "keeps the backend's delay", "lmtp_host_lookup", "again with --domain")
 }
 
 // TestSetupWithoutBackendLMTP: the setup succeeds, and prints the listener for Dovecot.
@@ -107,11 +108,23 @@ func TestSetupWithoutBackendLMTP(t *testing.T) {
 		site := newTierSite(t, greeting)
 		c, output := site.setUp(t)
 		wantTexts(t, output, true, "does not answer", "dovecot-lmtpd", fmt.Sprintf("port = %d\n", site.Proxy.BackendLMTPPort))
-		wantTexts(t, output, false, "auth_username_format")
+		wantTexts(t, output, true, "20-lmtp.conf", "First run this command again with --domain")
 		if users := c.Upstreams[0].Users; users[0] != "*" {
 			t.Errorf("without --domain, the users are %q", users)
 		}
 	}
+}
+
+// Postfix asks only DNS, unless it is told otherwise.
+func TestSetupWithNodeNames(t *testing.T) {
+	site := newTierSite(t, "220 ready\r\n")
+	site.Proxy.MTA = []string{"192.0.2.25"}
+	site.Proxy.Join = []string{"127.0.0.11", "localhost"}
+	site.Proxy.NodeAddress = "127.0.0.11"
+	site.Proxy.NodeName = "n1"
+	site.Proxy.NewCluster = true
+	_, output := site.setUp(t)
+	wantTexts(t, output, true, "lmtp:inet:127.0.0.11:0, localhost:0\n", "    lmtp_host_lookup = native\n")
 }
 
 func TestLMTPPortsDiffer(t *testing.T) {

@@ -89,7 +89,7 @@ func (x *tier) followExample(t *testing.T) (printed string) {
 		"# /etc/haproxy/haproxy.cfg": {x.balancer},
 	}
 	for _, b := range docstest.Blocks(t, examplePage) {
-		if b.Language == "" || b.Heading == "Postfix" || b.Heading == checkHeading {
+		if b.Language == "" || b.Heading == "Dovecot 2.4" || b.Heading == "Postfix" || b.Heading == checkHeading {
 			continue
 		}
 		place, _, _ := strings.Cut(b.Text, "\n")

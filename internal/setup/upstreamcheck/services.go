@@ -31,22 +31,39 @@ func (k *check) services(ctx context.Context) {
 				"add -o smtpd_discard_ehlo_keywords=auth to the service in master.cf that only the nodes use, " +
 				"and list the nodes in its smtpd_authorized_xclient_hosts (docs/guides/protocols.md#logins)")
 		}
-		// With login = "oauth", wrong passwords never reach the server.
-		if err == nil && !trial.LearnsAddress && k.upstream.Login != config.LoginOAuth {
-			k.advise("%s does not offer XCLIENT to this node, so it counts the wrong passwords of all clients "+
-				"together, and password guessing can lock everybody out. %s", trial.Address, passthrough.DistrustRemedy(service))
+		if err == nil && !trial.LearnsAddress {
+			k.adviseXCLIENT(service, trial.Address)
 		}
 	}
 	if k.hasService(config.ProtocolLMTP, k.upstream.LMTP) {
 		trial, err := k.router.TryDelivery(ctx, k.opts.Login.Name, k.route.Address, hostname)
 		k.reportTrial(config.ProtocolLMTP, trial, "accepts the recipient; no message was sent", err)
-		k.checkRecipientDomain(ctx, hostname, err)
+		offer := func(recipient string) error {
+			_, err := k.router.TryRecipient(ctx, k.opts.Login.Name, recipient, k.route.Address, hostname)
+			return err
+		}
+		k.checkRecipientDomain(ctx, hostname, err, offer)
 		k.noteStrippedRecipient()
 	}
 	isPool := len(k.target.Upstream.Servers) > 1 // k.upstream has only the user's server
 	if isPool && k.upstream.LMTP == "" {
 		k.advise("mail for a pool must go through the nodes, or one server stores a user's mail while another has it open: " +
 			"set lmtp in the [[upstream]], and let the MTA deliver to the nodes (docs/guides/protocols.md#lmtp)")
+	}
+}
+
+// adviseXCLIENT names the consequences if a server takes this node's address for that of all clients.
+func (k *check) adviseXCLIENT(service passthrough.Service, address string) {
+	var risks []string
+	if k.upstream.Login != config.LoginOAuth { // otherwise wrong passwords never reach the server
+		risks = append(risks, "It counts the wrong passwords of all clients together, so password guessing can lock everybody out.")
+	}
+	if service == passthrough.Submission {
+		risks = append(risks, "If it is a Postfix with permit_mynetworks, and the nodes are in mynetworks, "+
+			"it accepts any sender address from every user.")
+	}
+	if len(risks) > 0 {
+		k.advise("%s does not offer XCLIENT to this node. %s %s", address, strings.Join(risks, " "), passthrough.DistrustRemedy(service))
 	}
 }
 
@@ -58,9 +75,13 @@ func (k *check) refusesRightPassword(err error) bool {
 	return imapWorks && !usesToken && refused
 }
 
-// checkRecipientDomain finds a backend that knows its users only without their domain, as with system
-// users. Their logins work, but an MTA always names a domain. refusal is the result for the login name.
-func (k *check) checkRecipientDomain(ctx context.Context, hostname string, refusal error) {
+// keepDomainRemedy is the advice for virtual users on Debian 13.
+const keepDomainRemedy = "Debian 13's /etc/dovecot/conf.d/20-lmtp.conf removes the domain from recipients: " +
+	"set auth_username_format = %{user | lower} in a block protocol lmtp { } in local.conf (docs/start/example.md#dovecot-24)"
+
+// checkRecipientDomain finds a backend whose LMTP service and logins disagree about the domain of a
+// user's name. refusal is the result for the login name, and offer asks the user's server about others.
+func (k *check) checkRecipientDomain(ctx context.Context, hostname string, refusal error, offer func(recipient string) error) {
 	const remedy = "set auth_username_format in Dovecot, or strip_domain = true in the [[upstream]] " +
 		"(docs/guides/protocols.md#system-users)"
 	name := k.opts.Login.Name
@@ -68,7 +89,11 @@ func (k *check) checkRecipientDomain(ctx context.Context, hostname string, refus
 	switch {
 	case k.upstream.StripDomain:
 	case hasDomain && isUnknownRecipient(refusal):
-		k.advise("if the backend's LMTP service knows its users without a domain, %s", remedy)
+		k.advise("if the backend's users have a domain, as virtual users do: %s", keepDomainRemedy)
+		k.advise("only if the backend's LMTP service knows its users without a domain, %s", remedy)
+	case hasDomain && refusal == nil && k.deliversWithoutDomain(offer):
+		k.advise("LMTP accepts any recipient, and ignores its domain. If logins do not ignore it too, "+
+			"mail is stored where the user does not see it. %s", keepDomainRemedy)
 	case !hasDomain && refusal == nil:
 		_, err := k.router.TryDelivery(ctx, name+"@"+hostname, k.route.Address, hostname)
 		if isUnknownRecipient(err) {
@@ -76,6 +101,18 @@ func (k *check) checkRecipientDomain(ctx context.Context, hostname string, refus
 				"unless the backend knows that domain. For system users, %s", name, hostname, remedy)
 		}
 	}
+}
+
+// deliversWithoutDomain reports whether a Dovecot removes the domain from recipients, and accepts
+// unknown ones (allow_all_users). No reply shows the resulting name. But such a server refuses an address
+// without a local part, of which nothing is left.
+func (k *check) deliversWithoutDomain(offer func(recipient string) error) bool {
+	if !strings.EqualFold(k.serverName, "Dovecot") {
+		return false
+	}
+	name := k.opts.Login.Name
+	domain := name[strings.LastIndexByte(name, '@'):]
+	return offer("starling-check-no-such-user"+domain) == nil && isUnknownRecipient(offer(`""`+domain))
 }
 
 // noteStrippedRecipient names the cost of strip_domain. It is no advice, because many sites need the key.
