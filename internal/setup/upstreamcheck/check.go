@@ -241,6 +241,9 @@ func (k *check) abilities(ctx context.Context, c *imapclient.Conn) error {
 		list = append(list, string(name))
 	}
 	k.say("capabilities", "%s", strings.Join(list, " "))
+	if err := imapclient.IgnoreRefusal(c.Do(ctx, c.EnableForNames()...)); err != nil {
+		return err
+	}
 	if caps.Has(imap.CapQResync) {
 		if err := imapclient.IgnoreRefusal(c.Do(ctx, &imapclient.Enable{Caps: []imap.Cap{imap.CapQResync}})); err != nil {
 			return err
