@@ -13,6 +13,7 @@ import (
 	"unicode"
 
 	"github.com/jackc/pgx/v5"
+	"github.com/jackc/pgx/v5/pgconn"
 	"github.com/jackc/pgx/v5/stdlib"
 
 	"github.com/starling-mail/starling/internal/auth"
@@ -111,6 +112,12 @@ func openPostgres(dsn string) (*sql.DB, error) {
 		return nil, err // without the password
 	}
 	config.DefaultQueryExecMode = pgx.QueryExecModeExec // without prepared statements, for the sake of pgbouncer
+
+	// The default of pgx compares the translated severity.
+	config.OnPgError = func(_ *pgconn.PgConn, pg *pgconn.PgError) (keepOpen bool) {
+		severity := cmp.Or(pg.SeverityUnlocalized, pg.Severity)
+		return severity != "FATAL" && severity != "PANIC"
+	}
 	return stdlib.OpenDB(*config), nil
 }
 
