@@ -8,6 +8,7 @@ import (
 	"github.com/emersion/go-imap/v2"
 
 	"github.com/starling-mail/starling/internal/auth"
+	"github.com/starling-mail/starling/internal/format/imapwire"
 	"github.com/starling-mail/starling/mailbox"
 )
 
@@ -96,6 +97,11 @@ func (c *conn) passMyRights() error {
 	}
 	reply.Incomplete = false // the client has got no part of a response
 	return c.respondAsPassed(reply, err)
+}
+
+// hidesListedRights reports whether a LIST would show the client the backend's rights, and not its own.
+func (c *conn) hidesListedRights(args *imapwire.List) bool {
+	return args.MyRights && c.user.readOnly() && c.account.onBackend()
 }
 
 // rightsResponses collects a backend's responses to MYRIGHTS.

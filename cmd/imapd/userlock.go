@@ -27,7 +27,7 @@ Only "imapd user enable" lifts the lock. A new password or an import does not.`,
 			if locked.Created {
 				a.warn(args[0] + " had no account yet, and now has a locked one: check the spelling")
 			}
-			a.warnOfMTA(args[0])
+			a.warnOfRoute(args[0])
 			return a.tellLoggedOut(args[0])
 		},
 	}
@@ -46,7 +46,7 @@ for some days. Stored mail is kept. To go on receiving mail, use "imapd user loc
 			if err := change(a, admin.SetDisabled{User: args[0], Disabled: true}); err != nil {
 				return err
 			}
-			a.warnOfMTA(args[0])
+			a.warnOfRoute(args[0])
 			return a.tellLoggedOut(args[0])
 		},
 	}
@@ -64,9 +64,13 @@ func (a *app) userEnable() *cobra.Command {
 	}
 }
 
-// warnOfMTA says so if the user may have connections for submission that Starling cannot close.
-func (a *app) warnOfMTA(user string) {
+// warnOfRoute names the access that the user keeps through another name, or at the MTA.
+func (a *app) warnOfRoute(user string) {
 	route, _ := do(a, admin.GetLoginRoute{User: user}) // the command itself has succeeded
+	if len(route.OtherHolders) > 0 {
+		a.warn("because of strip_domain, the app passwords of " + quoteAll(route.OtherHolders) +
+			` open the same account: run "imapd user lock" for these names too`)
+	}
 	if route.MTASubmission {
 		a.warn("your MTA serves submission itself, so its open connections can go on sending: " +
 			"see docs/guides/users.md#end-a-users-access")
@@ -87,5 +91,5 @@ func (a *app) warnOfRemainingAccess(user string) {
 	if len(left.OtherNames) > 0 {
 		a.warn("still connected, perhaps to the same account: " + quoteAll(left.OtherNames) + ". Kick these names too")
 	}
-	a.warnOfMTA(user)
+	a.warnOfRoute(user)
 }

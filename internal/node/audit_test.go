@@ -1,11 +1,26 @@
 package node
 
 import (
+	"slices"
 	"testing"
 
 	"github.com/starling-mail/starling/internal/admin"
 	"github.com/starling-mail/starling/internal/testsupport/testwait"
 )
+
+// TestOtherHolders: with strip_domain, a lock must name the passwords of the account's other names.
+func TestOtherHolders(t *testing.T) {
+	t.Parallel()
+	s := runSite(t, masterBridgeKeys("127.0.0.1:1", "strip_domain = true"))
+	for _, user := range []string{"ann@example.org", "ann@example.net", "ann@example.com", "bob@example.net"} {
+		s.issue(user, "Phone")
+	}
+	administer(s, admin.LockUser{User: "ann@example.com"})
+	route := administer(s, admin.GetLoginRoute{User: "ann@example.org"})
+	if !slices.Equal(route.OtherHolders, []string{"ann@example.net"}) {
+		t.Errorf("got %q", route.OtherHolders)
+	}
+}
 
 // TestAuditLog: the log shows who has opened a mailbox of another user, with which password, and who has let them.
 func TestAuditLog(t *testing.T) {

@@ -89,6 +89,7 @@ func checkReaderResponses(t *testing.T, reader *mailClient) {
 		{"EXPUNGE", `^\nNO \[NOPERM\]`},
 		{"XFUTURE", `^\nNO \[NOPERM\]`},
 		{"MYRIGHTS Work", `MYRIGHTS "?Work"? "?lr"?\nOK`},
+		{`LIST "" Work RETURN (MYRIGHTS)`, `MYRIGHTS "?Work"? "?lr"?\nOK|^\nNO \[NOPERM\]`},
 		{"EXAMINE Work", `\nOK \[READ-ONLY\]`},
 	} {
 		untagged, status, err := reader.Exchange("a", step.command)

@@ -69,7 +69,7 @@ func MasterProbeError(result error) error {
 	case imapclient.CodeOf(result) == imap.ResponseCodeAuthorizationFailed:
 		return nil
 	case imapclient.LoginRefused(result):
-		return fmt.Errorf("%w; other servers are not supported (a made-up user gets: %v)", ErrMasterUnchecked, result)
+		return fmt.Errorf("%w, and give the master user no allow_nets; other servers are not supported (a made-up user gets: %v)", ErrMasterUnchecked, result)
 	}
 	return fmt.Errorf("no clear answer to the master user's login for a made-up user: %v", result)
 }
@@ -97,7 +97,7 @@ type masterProbeResult struct {
 func (r masterProbeResult) isValid() bool {
 	life := masterProbeRetry
 	if r.err == nil {
-		life = refusalLife
+		life = passwordprobe.Interval
 	} else if errors.Is(r.err, ErrMasterUnchecked) {
 		life = masterProbePause
 	}

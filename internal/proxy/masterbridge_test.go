@@ -20,7 +20,7 @@ func TestMasterProbeError(t *testing.T) {
 		admits, unchecked bool
 		life              time.Duration
 	}{
-		"Dovecot checks the user":   {no(imap.ResponseCodeAuthorizationFailed), true, false, time.Hour},
+		"Dovecot checks the user":   {no(imap.ResponseCodeAuthorizationFailed), true, false, 10 * time.Minute},
 		"any user is accepted":      {nil, false, true, 150 * time.Second},
 		"only the userdb misses it": {sessionError{no(imap.ResponseCodeUnavailable)}, false, true, 150 * time.Second},
 		"another server":            {no(imap.ResponseCodeAuthenticationFailed), false, true, 150 * time.Second},

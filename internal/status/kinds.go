@@ -154,7 +154,7 @@ var classes = []class{{
 }, {
 	kind: MasterUnchecked, severity: Critical, section: "app-passwords-are-refused",
 	impact: "Logins with app passwords get a temporary error.",
-	remedy: `Add "result_success = continue" to Dovecot's master passdb. Other backends do not support app passwords.`,
+	remedy: `Add "result_success = continue" to Dovecot's master passdb, without allow_nets. Other backends do not support app passwords.`,
 }, {
 	kind: PasswordProbesSkipped, severity: Warning, section: "any-password-is-accepted",
 	impact: "If the backend stops checking passwords, Starling may not notice.",

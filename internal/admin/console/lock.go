@@ -22,6 +22,9 @@ func (v *request) routeNote(user string) (note string) {
 	if route.Backend != "" {
 		note += " The backend " + route.Backend + " checks the user's own password, which stays valid until you change it there."
 	}
+	if len(route.OtherHolders) > 0 {
+		note += " The app passwords of " + strings.Join(route.OtherHolders, ", ") + " open the same account."
+	}
 	if route.MTASubmission {
 		note += " Connections that are open at your MTA can go on sending."
 	}
