@@ -16,16 +16,16 @@ const maxHistories = 1_000_000
 
 // A history is a voter's record of the servers that have served one user. No server is in it twice.
 type history struct {
-	last visit
+	last serverUse
 	// hasLeft is set if last has failed for the user, or a node has insisted on another server. last then
 	// keeps the user only from the earlier servers.
 	hasLeft bool
 	// earlier has the servers whose caches are outdated for the user. They expire no later than last.
-	earlier []visit
+	earlier []serverUse
 }
 
-// A visit is the use of a server.
-type visit struct {
+// A serverUse says until when the use of a server counts.
+type serverUse struct {
 	server  uint64
 	expires instant
 }
@@ -65,7 +65,7 @@ func (h *history) admit(server uint64) {
 		return
 	}
 	h.hasLeft = true
-	h.earlier = slices.DeleteFunc(h.earlier, func(v visit) bool { return v.server == server })
+	h.earlier = slices.DeleteFunc(h.earlier, func(use serverUse) bool { return use.server == server })
 }
 
 // add notes that a server has served the user until now.
@@ -73,8 +73,8 @@ func (h *history) add(now instant, server uint64) {
 	if h.last.server != server && now < h.last.expires {
 		h.earlier = append(h.earlier, h.last)
 	}
-	h.earlier = slices.DeleteFunc(h.earlier, func(v visit) bool { return v.server == server || now >= v.expires })
-	h.last = visit{server: server, expires: now.add(UserExpiry)}
+	h.earlier = slices.DeleteFunc(h.earlier, func(use serverUse) bool { return use.server == server || now >= use.expires })
+	h.last = serverUse{server: server, expires: now.add(UserExpiry)}
 	h.hasLeft = false
 }
 
@@ -87,8 +87,8 @@ func (v *voter) historyOf(now instant, user uint64) *history {
 	return h
 }
 
-// noteVisit answers askKeep. The question may be late, so it does not count if the user is on another server.
-func (v *voter) noteVisit(now instant, user, server uint64) {
+// noteUse answers askKeep. The question may be late, so it does not count if the user is on another server.
+func (v *voter) noteUse(now instant, user, server uint64) {
 	if server == 0 {
 		if h := v.historyOf(now, user); h != nil {
 			h.hasLeft = true
@@ -101,7 +101,7 @@ func (v *voter) noteVisit(now instant, user, server uint64) {
 	}
 }
 
-// notePrevious answers askPrevious. Only a majority need have heard of a visit, and another majority of the
+// notePrevious answers askPrevious. Only a majority need have heard of a use, and another majority of the
 // next one. Without this, a third majority could lack the only voter that knows both.
 func (v *voter) notePrevious(now instant, user, server uint64) {
 	current := v.serverOf(user)
@@ -110,8 +110,8 @@ func (v *voter) notePrevious(now instant, user, server uint64) {
 	switch {
 	case current == 0 || current == server || isKnown:
 	case h != nil && h.last.server == current:
-		h.earlier = slices.DeleteFunc(h.earlier, func(v visit) bool { return v.server == server })
-		h.earlier = append(h.earlier, visit{server: server, expires: h.last.expires})
+		h.earlier = slices.DeleteFunc(h.earlier, func(use serverUse) bool { return use.server == server })
+		h.earlier = append(h.earlier, serverUse{server: server, expires: h.last.expires})
 	default:
 		h = v.histories.Limited(user, maxHistories)
 		h.add(now, server)

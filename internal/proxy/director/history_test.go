@@ -26,7 +26,7 @@ func TestHistoryEndsByItself(t *testing.T) {
 	var v voter
 	const user, server = 1, 2
 	began := instant(time.Hour)
-	v.noteVisit(began, user, server)
+	v.noteUse(began, user, server)
 	if v.historyOf(began.add(UserExpiry-1), user) == nil {
 		t.Error("the user expires early")
 	}
@@ -54,12 +54,12 @@ func TestPreviousServer(t *testing.T) {
 	} {
 		var v voter
 		for _, server := range tt.visits {
-			v.noteVisit(began, user, server)
+			v.noteUse(began, user, server)
 		}
 		v.sessions = map[uint64]*session{1: {users: map[uint64]uint64{user: tt.heldOn}}}
 		v.notePrevious(now, user, previous)
 		v.sessions = nil
-		v.noteVisit(now, user, current)
+		v.noteUse(now, user, current)
 		if got := v.historyOf(now, user).outdatedFor(now, previous); got != tt.want {
 			t.Errorf("%s: the server is outdated for %v, want %v", name, got, tt.want)
 		}

@@ -106,7 +106,7 @@ func (v *voter) vote(now instant, s *session, q question) vote {
 		v.consents--
 		v.depart(now, departure{q.user, server, now.add(s.terms.Pause)})
 	case askKeep:
-		v.noteVisit(now, q.user, q.server)
+		v.noteUse(now, q.user, q.server)
 	case askPrevious:
 		v.notePrevious(now, q.user, q.server)
 	case askConsentUnlessKept:
@@ -183,7 +183,7 @@ func (v *voter) forget(now instant) {
 			v.consents -= len(s.users)
 			delete(v.sessions, node)
 			for user, server := range s.users {
-				v.noteVisit(now, user, server) // the node cannot say any more whether it has served the user
+				v.noteUse(now, user, server) // the node cannot say any more whether it has served the user
 				v.depart(now, departure{user, server, s.until.add(s.terms.Pause)})
 			}
 		}
