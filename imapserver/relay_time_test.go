@@ -113,6 +113,8 @@ func TestRelayProgressIsNoAnswer(t *testing.T) {
 			{"", "* OK [ALERT] no command is running\r\n", false},
 			{"b IDLE\r\n", "+ idling\r\n", false},
 			{"", "* OK Still here\r\n", false},
+			{"DONE\r\n", "b OK done\r\n", false},
+			{"c LOGOUT\r\n", "", false},
 		} {
 			client.Send(step.command)
 			synctest.Wait()

@@ -55,3 +55,18 @@ func TestUpstreamListNamesSilentNodes(t *testing.T) {
 		}
 	}
 }
+
+// TestUpstreamListShowsHang: an operator would drain a server that is full or failing.
+func TestUpstreamListShowsHang(t *testing.T) {
+	problems := []admin.ServerProblem{{Service: "imap", State: "full"}, {Service: "lmtp", State: "failing"}, {Service: "pop3", State: "unreachable"}}
+	for want, server := range map[string]admin.UpstreamServer{
+		"-":                            {},
+		"1 user waiting for an answer": {UnansweredUsers: 1},
+		"imap full, lmtp failing, pop3 unreachable":                {Problems: problems},
+		"hanging, 2 users waiting for an answer, pop3 unreachable": {Hanging: true, UnansweredUsers: 2, Problems: problems},
+	} {
+		if got := summarizeProblems(server); got != want {
+			t.Errorf("got %q, want %q", got, want)
+		}
+	}
+}

@@ -2,6 +2,7 @@ package admin
 
 import (
 	"context"
+	"slices"
 
 	"github.com/starling-mail/starling/mailbox"
 )
@@ -49,8 +50,20 @@ type UpstreamServer struct {
 	Failing  []string `json:"failing,omitempty"` // nodes that cannot reach it
 	// Last means that it is in use, and that no other server of its pool could take its users.
 	Last bool `json:"last,omitempty"`
+	// UnansweredUsers counts the users whose mail or command it has not answered. Neither a failover nor a
+	// drain moves them.
+	UnansweredUsers int `json:"unanswered_users,omitempty"`
+	// Hanging means that no user fails over from it or to it, because its storage seems to hang.
+	Hanging bool `json:"hanging,omitempty"`
 	// Problems are the other findings of the nodes: services that are full or fail.
 	Problems []ServerProblem `json:"problems,omitempty"`
+}
+
+// ProblemsBesideHang returns Problems without those that a hang causes. An operator would drain a
+// server that is full or failing.
+func (u UpstreamServer) ProblemsBesideHang() []ServerProblem {
+	isSymptom := func(p ServerProblem) bool { return u.Hanging && (p.State == ServerFull || p.State == "failing") }
+	return slices.DeleteFunc(slices.Clone(u.Problems), isSymptom)
 }
 
 // A ServerProblem is a service of a server that does not work for a node.
@@ -77,6 +90,9 @@ type UserServer struct {
 	// connection. Either way, Address is the server of the next login.
 	Used  bool   `json:"used"`
 	Moved string `json:"moved,omitempty"` // the decision of an administrator
+	// Unanswered means that the user stays there, because the server has not answered a mail or a command
+	// of the user, or of the domain that moves with the user.
+	Unanswered bool `json:"unanswered,omitempty"`
 	// NoQuorum means that too few voters answer the node, so the user may be on another server.
 	NoQuorum bool `json:"no_quorum,omitempty"`
 }

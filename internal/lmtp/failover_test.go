@@ -35,9 +35,13 @@ func TestUnfinishedMail(t *testing.T) {
 				user, _, _ = strings.Cut(user, "@")
 				r.Lost = lost
 				r.Dial = func(context.Context) (net.Conn, string, error) { return near, "", nil }
-				r.Sent = func() func() {
+				r.Sent = func() func(bool) {
 					unfinished[user] = true
-					return func() { delete(unfinished, user) }
+					return func(abandoned bool) {
+						if !abandoned {
+							delete(unfinished, user)
+						}
+					}
 				}
 			}))
 			defer s.conn.Close()

@@ -52,10 +52,9 @@ type Route struct {
 	// Waiting is called when the server's next reply is for this recipient, and done when that wait has
 	// ended in any way.
 	Waiting func() (done func())
-	// Sent is called when the server has got the whole message, and finished when it has replied or closed
-	// the connection. If this node gives up first, finished is never called: the server may still store
-	// the message.
-	Sent func() (finished func())
+	// Sent is called when the server has got the whole message, and ended when it has replied or closed
+	// the connection, or when this node stops waiting. The server may still store an abandoned message.
+	Sent func() (ended func(abandoned bool))
 	// Accepted is called when the server has accepted the recipient, before the message is sent.
 	Accepted func()
 	// Result gets nil for a delivery, an *smtp.SMTPError for a refusal, or the connection's error.
@@ -103,9 +102,9 @@ func (r *Route) waiting() (done func()) {
 	return r.Waiting()
 }
 
-func (r *Route) sent() (finished func()) {
+func (r *Route) sent() (ended func(abandoned bool)) {
 	if r.Sent == nil {
-		return func() {}
+		return func(bool) {}
 	}
 	return r.Sent()
 }

@@ -377,18 +377,17 @@ func (h *hop) send(m mail) map[string]error {
 		return errs
 	}
 
-	finished := make([]func(), len(h.accepted))
+	ended := make([]func(bool), len(h.accepted))
 	for i, r := range h.accepted {
-		finished[i] = r.sent()
+		ended[i] = r.sent()
 	}
 	for i, to := range h.to {
 		err := h.readResult(h.accepted[i])
 		if err != nil {
 			errs[to] = h.forSender(err)
 		}
-		if err == nil || !h.hasGivenUp() {
-			finished[i]()
-		}
+		abandoned := err != nil && h.hasGivenUp()
+		ended[i](abandoned)
 	}
 	return errs
 }

@@ -13,6 +13,7 @@ import (
 	"github.com/starling-mail/starling/internal/base/display"
 	"github.com/starling-mail/starling/internal/config"
 	"github.com/starling-mail/starling/internal/network/hostport"
+	"github.com/starling-mail/starling/internal/proxy"
 	"github.com/starling-mail/starling/internal/proxy/deadaddresses"
 	"github.com/starling-mail/starling/internal/proxy/director"
 	"github.com/starling-mail/starling/internal/proxy/placement"
@@ -71,6 +72,7 @@ func (n *clusterStage) directorSettings(c *config.Config) director.Settings {
 		p := director.Pool{Name: u.Name, Servers: u.ServerAddresses(), ByDomain: u.KeepTogether == config.KeepDomain}
 		if len(p.Servers) > 0 {
 			p.Probe = n.proxy.Probe(u)
+			p.HasLMTP = proxy.ProbesLMTP(u)
 			key := "upstream " + u.Name + ": "
 			s.Shared["auth.detail_separators"] = sortedCharacters(c.Auth.DetailSeparators)
 			s.Shared[key+"servers"] = sortedWords(p.Servers)

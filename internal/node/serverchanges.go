@@ -10,6 +10,7 @@ import (
 	"strings"
 
 	"github.com/starling-mail/starling/internal/admin"
+	"github.com/starling-mail/starling/internal/base/display"
 	"github.com/starling-mail/starling/internal/config"
 	"github.com/starling-mail/starling/internal/network/hostport"
 	"github.com/starling-mail/starling/internal/proxy"
@@ -152,6 +153,7 @@ func (s servers) Change(ctx context.Context, o admin.ChangeServer) (out admin.De
 		if err != nil {
 			return out, err
 		}
+		out.Warning = s.unansweredWarning(name)
 	}
 
 	// An empty decision stands for the default.
@@ -173,6 +175,16 @@ func (s servers) Change(ctx context.Context, o admin.ChangeServer) (out admin.De
 		err = s.decide(ctx, &out, director.Weight+name, weight)
 	}
 	return out, err
+}
+
+// unansweredWarning returns a warning if a drain has to leave users on a server, or "".
+func (s servers) unansweredWarning(name string) string {
+	users, _ := s.director.Unanswered(name)
+	if users == 0 {
+		return ""
+	}
+	const text = "%s has not answered the mail or commands of %s, and may still do that work. They stay there until it answers."
+	return fmt.Sprintf(text, name, display.Count(users, "user"))
 }
 
 // DrainWait implements admin.Director.
@@ -197,11 +209,11 @@ func (s servers) checkChange(name string, o admin.ChangeServer) error {
 		return refuseServer("%q; allowed: up, draining, down", *o.State)
 	}
 	if o.UnlessLast && s.director.IsLast(name) {
-		return &mailbox.Error{
-			Kind: mailbox.InUse,
-			Op:   "change servers",
-			Text: name + " is the last server of its pool that is in use and answers: without it, no user of the pool can log in",
+		text := name + " is the last server of its pool that is in use and answers: without it, no user of the pool can log in"
+		if pool, address, _ := strings.Cut(name, "/"); !s.director.Usable(pool, address) {
+			text = name + " is unreachable, and no other server of its pool can take its users"
 		}
+		return &mailbox.Error{Kind: mailbox.InUse, Op: "change servers", Text: text}
 	}
 	return nil
 }

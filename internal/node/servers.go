@@ -100,6 +100,7 @@ func (s servers) configuredServers() []admin.UpstreamServer {
 			if isPool {
 				server.Weight = director.WeightOf(s.director.Decided(director.Weight + name))
 				server.Last = s.director.IsLast(name)
+				server.UnansweredUsers, server.Hanging = s.director.Unanswered(name)
 			}
 			list = append(list, server)
 		}
@@ -149,6 +150,7 @@ func (s servers) ServerOf(ctx context.Context, user string) (out admin.UserServe
 		// A move may concern another name of the account, or its whole domain.
 		out.Moved = cmp.Or(s.director.Decided(s.movedKey(account)), out.Moved)
 		out.Address, out.Used, err = s.director.ServerOf(ctx, out.Upstream, account.PoolKey)
+		out.Unanswered = s.director.StaysForAnswer(out.Upstream, out.Address, account.PoolKey)
 		out.NoQuorum = s.inCluster && !out.Used && s.director.Health().NoMajority != nil
 		return out, err
 	}

@@ -154,8 +154,8 @@ func (o *imapObserver) Completed(command string, err error) {
 	if !isTimeout(err) { // the session reports these
 		o.server.Completed(o.account, command, result)
 		result.FromStorage = needsStorage(command)
-	} else if result.Outcome == health.Failed {
-		o.server.GaveUp(o.account)
+	} else if result.Outcome == health.Failed && command != "LOGOUT" { // see imapclient.Observer.Sent
+		o.session.TimedOut()
 	}
 	if command == "IDLE" && err != nil {
 		o.session.IdleFailed(err)
@@ -284,7 +284,7 @@ func (p *Proxy) observeDelivery(ctx context.Context, r *Route, route *lmtp.Route
 	if r.hold != nil {
 		route.Failed = func() { p.director.Check(ctx, r.hold, health.LMTP) }
 		route.Waiting = func() func() { return server.Waiting(health.LMTP, account, accepted) }
-		route.Sent = func() func() { return server.SentMail(account) }
+		route.Sent = func() func(bool) { return server.SentMail(account) }
 		reportLateGreeting(server, account, route)
 	}
 }
@@ -334,6 +334,9 @@ func (p *Proxy) observeTarget(r *Route, l Login, t *passthrough.Target) (loggedI
 	greeted := false
 	loginEnded := func(error) {}
 	t.Dial = observeDial(server, service, t.Dial)
+	if service == health.POP3 && r.hold != nil {
+		t.SentQuit = func() func(bool) { return server.SentQuit(account) }
+	}
 	t.Greeted = func(err error) {
 		greeted = err == nil
 		reportGreeting(server, service, err)

@@ -33,6 +33,12 @@ func (p *Proxy) Probe(u *config.Upstream) director.Probe {
 	}
 }
 
+// ProbesLMTP reports whether each server of a pool has an LMTP port. Otherwise that probe always succeeds.
+func ProbesLMTP(u *config.Upstream) bool {
+	service, err := serviceOf(u, protocolLMTP)
+	return err == nil && service.host == ""
+}
+
 // probeResult judges the error of a probe. A fault of this node, such as a lack of open files, counts
 // as a success, because it must not evict the server's users. If the server is down too, the next
 // failed login shows it.

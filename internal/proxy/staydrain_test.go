@@ -40,13 +40,74 @@ func TestOldServerGetsTimeForLastAnswer(t *testing.T) {
 					s.hibernate(serverA, tt.wakeUp)
 					causes[tt.cause](s)
 					s.expectToLeaveAfter(tt.leavesAfter)
-					s.pass(settle)
+					s.pass(settle + 2*tt.leavesAfter) // after an abandoned command, the drain makes a second attempt
 					s.expectOn(ada, serverB)
 					c.expectConnected()
 				})
 			})
 		}
 	}
+}
+
+// TestDrainOfSlowServerFinishes: it is slower than the time that a move gives it.
+func TestDrainOfSlowServerFinishes(t *testing.T) {
+	const delay = 7 * time.Second
+	for name, tt := range map[string]struct {
+		slowDown func(*poolSite)
+		returns  int
+	}{
+		"LOGOUT":       {func(s *poolSite) { s.slow(serverA, "LOGOUT", delay) }, 0},
+		"DONE":         {func(s *poolSite) { s.hibernate(serverA, delay) }, 1},
+		"all commands": {func(s *poolSite) { s.slow(serverA, "", delay) }, 2}, // the first login takes too long for a move,
+	} {
+		for _, keys := range []string{"", "keep_together = 'domain'\n"} {
+			t.Run(name+" "+keys, func(t *testing.T) {
+				onPool(t, keys, func(s *poolSite) {
+					users, clients := s.idleUsers(3)
+					before := len(s.loginsAt(serverA))
+					tt.slowDown(s)
+					s.drain(serverA)
+					for range 180 {
+						s.pass(time.Second)
+						for i, c := range clients {
+							if c.Closed() {
+								clients[i] = s.connect(s.node)
+								clients[i].Send("a LOGIN " + users[i] + " secret\r\nb SELECT INBOX\r\nc IDLE\r\n")
+							}
+						}
+					}
+					if logins := len(s.loginsAt(serverA)) - before; logins > tt.returns*before {
+						t.Errorf("%d further logins at the drained server, after %d", logins, before)
+					}
+					for _, user := range users {
+						s.expectOn(user, serverB)
+					}
+					if waiting, _ := s.director.Unanswered("mail/" + serverA); waiting > 0 {
+						t.Errorf("%d users wait for an answer", waiting)
+					}
+				})
+			})
+		}
+	}
+}
+
+// TestDrainLeavesUserOnHangingServer: only the drain's own command shows that the server hangs.
+func TestDrainLeavesUserOnHangingServer(t *testing.T) {
+	onPool(t, "", func(s *poolSite) {
+		s.idleClient("SELECT INBOX", "IDLE")
+		resumed := make(chan struct{})
+		s.script(serverA, func(state *poolServerState) { state.hangsUntil = resumed })
+		s.drain(serverA)
+		s.pass(10 * time.Minute)
+		if logins := s.loginsAt(serverB); len(logins) > 0 || s.director.LikelyServer("mail", ada) != serverA {
+			t.Errorf("ada has left the hanging server; logins at the other one: %q", logins)
+		}
+		close(resumed)
+		s.pass(settle)
+		s.client(ada, "SELECT INBOX", "IDLE")
+		s.pass(2 * settle)
+		s.expectOn(ada, serverB)
+	})
 }
 
 // TestOldServerGetsTimeWithoutStayingClients: the client's token keeps it from staying.
@@ -208,8 +269,8 @@ func TestOnlyUnservedHintGoesFirst(t *testing.T) {
 			s.pass(2 * time.Second)
 			hintLate()
 		},
-		"at a server that hangs": func(s *poolSite, hintLate func()) {
-			s.hibernate(serverA, 30*time.Second)
+		"at a slow server": func(s *poolSite, hintLate func()) {
+			s.hibernate(serverA, 3*time.Second)
 			s.drain(serverA)
 			s.pass(2 * time.Second)
 			hintLate()

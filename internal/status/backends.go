@@ -79,13 +79,13 @@ func describeBackends(facts []BackendFacts) []Backend {
 	for i := range facts {
 		b := &facts[i]
 		state := cmp.Or(b.Decided, BackendOK)
-		if b.HangsFor >= criticalHang && b.Decided != backendDown {
-			state = stateOfKind[BackendFailing]
-		}
 		for _, p := range backendProblems(b) {
 			if !p.Isolated {
 				state = worse(state, stateOfKind[p.Kind])
 			}
+		}
+		if b.hangsCritically() {
+			state = stateOfKind[BackendFailing]
 		}
 		one := Backend{Name: b.name(), State: state, Users: len(b.Users), Response: Seconds(b.Symptoms.Response.Seconds())}
 		one.Services = protocolsOf(b.Services...)
@@ -190,7 +190,7 @@ func (b *BackendFacts) failsFor(service health.Service) bool {
 
 // backendProblems returns the problems of a server. One that is out of use has none.
 func backendProblems(b *BackendFacts) []Problem {
-	if b.Decided == backendDown || b.Decided == backendDraining && len(b.Users) == 0 {
+	if b.Decided == backendDown || b.Decided == backendDraining && len(b.Users) == 0 && b.Unanswered == 0 {
 		return nil
 	}
 	if b.Symptoms.Loops {
@@ -417,6 +417,7 @@ func serviceProblem(b *BackendFacts, s health.Status) Problem {
 		p.Stages = []string{"imap " + string(clientstage.Login)}
 	}
 	p.protocols = protocolsOf(s.Service)
+	p.evidence = evidenceOf(s)
 	if p.Kind == BackendFull {
 		return p.causedBy(users...)
 	}
@@ -425,6 +426,10 @@ func serviceProblem(b *BackendFacts, s health.Status) Problem {
 
 func (c *checker) checkMoves() {
 	for server, users := range c.SlowMoves {
+		hangs := func(b BackendFacts) bool { return b.name() == server && b.hangsCritically() }
+		if slices.ContainsFunc(c.Backends, hangs) {
+			continue // the hang has the remedy
+		}
 		p := newProblem(MoveDelayed, server, "A write on %s takes longer than server.grace_period, and holds up a move.", server)
 		c.add(p.affecting(users...))
 	}

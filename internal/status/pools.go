@@ -6,6 +6,7 @@ import (
 	"time"
 
 	"github.com/starling-mail/starling/internal/base/display"
+	"github.com/starling-mail/starling/internal/proxy/health"
 )
 
 // This file explains why the users of a pool wait instead of failing over.
@@ -16,7 +17,7 @@ const criticalHang = 2 * time.Minute
 // PoolServer has the fields of director.PoolServer. It is zero outside of pools.
 type PoolServer struct {
 	HangsFor          time.Duration
-	HasUnanswered     bool
+	Unanswered        int
 	UsersWaitFor      time.Duration
 	AwaitedFor        time.Duration
 	Works, TakesUsers bool
@@ -36,25 +37,28 @@ func (c *checker) withPoolEffects(b *BackendFacts, problems []Problem) []Problem
 	if !b.Pool || b.Decided == backendDown {
 		return problems
 	}
-	others := c.othersInPool(b)
-	hasTarget := slices.ContainsFunc(others, canTakeOver)
-	if b.HangsFor >= criticalHang && !slices.ContainsFunc(problems, isIMAPUnreachable) {
-		isSymptom := func(p Problem) bool { return p.Kind == BackendFailing || p.Kind == BackendStuck }
-		return append(slices.DeleteFunc(problems, isSymptom), hangProblem(b, hasTarget))
+	hasTarget := slices.ContainsFunc(c.othersInPool(b), canTakeOver)
+	if b.hangsCritically() {
+		return withHang(b, problems, hasTarget)
 	}
 	for i := range problems {
 		p := &problems[i]
 		switch {
-		case p.Kind != BackendUnreachable && p.Kind != BackendFailing:
+		case !isOutage(*p):
+		case b.HangsFor > 0:
+			p.Impact = hangImpact
 		case b.UsersWaitFor > 0:
 			p.Impact = waitImpact(b.UsersWaitFor)
-			p.Remedy += " " + waitRemedy(b)
-		case b.HasUnanswered:
+		case b.Unanswered > 0:
 			p.Impact += " Users whose commands or mail it has not answered stay there."
-			p.Remedy += fmt.Sprintf(` Once it is stopped for good, "imapd upstream down %s" moves them.`, b.name())
 		case isIMAPUnreachable(*p) && !hasTarget:
 			p.Impact = "Its users cannot log in, and their mail is deferred: no other backend of the pool takes them."
 		}
+	}
+	holdsUpDrain := b.Decided == backendDraining && b.Unanswered > 0
+	isExplained := slices.ContainsFunc(problems, isOutage) || len(c.SlowMoves[b.name()]) > 0
+	if holdsUpDrain && !isExplained {
+		problems = append(problems, unansweredProblem(b))
 	}
 	if b.UsersWaitFor > 0 {
 		problems = append(problems, waitProblem(b))
@@ -64,27 +68,90 @@ func (c *checker) withPoolEffects(b *BackendFacts, problems []Problem) []Problem
 	return problems
 }
 
+func isOutage(p Problem) bool { return p.Kind == BackendUnreachable || p.Kind == BackendFailing }
+
 func isIMAPUnreachable(p Problem) bool {
 	return isUnreachable(p) && slices.Contains(p.protocols, "imap")
 }
 
+func (b *BackendFacts) hangsCritically() bool {
+	return b.HangsFor >= criticalHang && b.Decided != backendDown
+}
+
+// An evidence says how the failure of a service relates to a hang of its server.
+type evidence uint8
+
+const (
+	unrelated  evidence = iota
+	silence             // the hang explains it
+	namedCause          // the server has responded with an error, which may explain the hang
+)
+
+func evidenceOf(s health.Status) evidence {
+	mayBeFull := s.State == health.Full || s.SparesSessions || s.Outcome == health.Unexplained
+	switch {
+	case s.Outcome == health.Refused, s.Outcome == health.Unusable:
+		return unrelated
+	case !s.NamesCause():
+		return silence
+	case mayBeFull: // as a hanging server soon is
+		return unrelated
+	}
+	return namedCause
+}
+
+const hangImpact = "Its users stay there and wait, because it may still do their work."
+
+// withHang replaces the symptoms of a hang by one problem. Other problems keep their causes, but
+// only one remedy remains: that for a cause which the server has named, or else that for its mount.
+func withHang(b *BackendFacts, problems []Problem, hasTarget bool) []Problem {
+	problems = slices.DeleteFunc(problems, func(p Problem) bool {
+		return p.evidence == silence || p.Kind == BackendStuck || p.Kind == BackendSlow
+	})
+	hang := hangProblem(b, hasTarget)
+	named := slices.IndexFunc(problems, func(p Problem) bool { return p.evidence == namedCause })
+	if named >= 0 {
+		hang.Cause = problems[named].Cause
+		hang.Remedy = problems[named].Remedy
+		problems = slices.Delete(problems, named, named+1)
+	}
+	for i := range problems {
+		problems[i].Remedy = "End the hang of this backend first."
+	}
+	return append(problems, hang)
+}
+
 func hangProblem(b *BackendFacts, hasTarget bool) Problem {
-	p := newProblem(BackendFailing, b.name(), "The backend %s has been hanging for %s, as it does if its mount hangs.", b.name(), Span(b.HangsFor))
-	p.Impact = "Its users stay there and wait, because it will still do their work when its storage returns."
-	p.Remedy = "Repair the storage, and leave the servers alone: no other backend of the pool works."
+	p := newProblem(BackendFailing, b.name(), "The backend %s has been hanging for %s.", b.name(), Span(b.HangsFor))
+	p.Impact = hangImpact
+	p.Remedy = "Its mount may hang. Repair the storage, and leave the servers alone: no other backend of the pool works."
 	if hasTarget {
-		const remedy = `If the other backends reach the storage, stop this one with "kill -9" or reset its machine, ` +
-			`and then run "imapd upstream down %s". Otherwise repair the storage.`
-		p.Remedy = fmt.Sprintf(remedy, b.name())
+		p.Remedy = "Its mount may hang. If the other backends reach the storage, " + stopRemedy(b) + " Otherwise repair the storage."
 	}
 	p.protocols = protocolsOf(b.Services...)
 	return p.affecting(b.Users...)
 }
 
+// stopRemedy returns the end of a sentence. "down" alone would let the server do its work beside another.
+func stopRemedy(b *BackendFacts) string {
+	return fmt.Sprintf(`stop this backend with "kill -9" or reset its machine, and then run "imapd upstream down %s".`, b.name())
+}
+
+func unansweredProblem(b *BackendFacts) Problem {
+	const text = "The backend %s has not answered the mail or commands of %s, so the drain leaves them there."
+	p := newProblem(MoveDelayed, b.name(), text, b.name(), display.Count(b.Unanswered, "user"))
+	p.Impact = "It may still do that work, and goes on serving these users."
+	p.Remedy = "If you cannot wait, " + stopRemedy(b)
+	return p
+}
+
 func waitProblem(b *BackendFacts) Problem {
 	p := newProblem(ReturnDelayed, b.name(), "Users who have just moved can neither use the backend %s nor return to their earlier one yet.", b.name())
 	p.Impact = waitImpact(b.UsersWaitFor)
-	p.Remedy = "Wait. " + waitRemedy(b)
+	p.Remedy = "Wait."
+	if b.Unanswered == 0 {
+		p.Remedy += fmt.Sprintf(` "imapd upstream down %s" ends the wait, but these users can then lose mail on NFS.`, b.name())
+	}
 	return p
 }
 
@@ -98,10 +165,6 @@ func removalProblem(b *BackendFacts) Problem {
 func waitImpact(wait time.Duration) string {
 	seconds := display.Count(int64(wait/time.Second)+1, "second")
 	return "Users who have just come from another backend wait for up to " + seconds + ": their logins and their mail are deferred."
-}
-
-func waitRemedy(b *BackendFacts) string {
-	return fmt.Sprintf(`"imapd upstream down %s" ends the wait, but these users can then lose mail on NFS.`, b.name())
 }
 
 // checkZeroWeights reports the pools in which only servers of weight 0 work.

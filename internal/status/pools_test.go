@@ -3,6 +3,7 @@ package status
 import (
 	"errors"
 	"fmt"
+	"os"
 	"strings"
 	"testing"
 	"time"
@@ -16,6 +17,11 @@ func TestPoolProblems(t *testing.T) {
 	}
 	dead := health.Status{Service: health.IMAP, State: health.Unreachable, Outcome: health.Refused}
 	failing := health.Status{Service: health.LMTP, State: health.Failing}
+	silent := health.Status{Service: health.IMAP, State: health.Full, Outcome: health.Busy, Err: os.ErrDeadlineExceeded}
+	named := health.Status{Service: health.IMAP, State: health.Failing, Err: errors.New("Temporary authentication failure")}
+	atLimit := health.Status{Service: health.IMAP, State: health.Failing, SparesSessions: true, Err: errors.New("Internal error occurred")}
+	drained := server("a:143", PoolServer{Unanswered: 2})
+	drained.Decided = backendDraining
 	healthy := server("b:143", PoolServer{Works: true, TakesUsers: true})
 	reserved := server("b:143", PoolServer{Works: true})
 	hanging := PoolServer{HangsFor: criticalHang, TakesUsers: true}
@@ -37,8 +43,30 @@ func TestPoolProblems(t *testing.T) {
 			[]string{"critical backend_failing", "leave the servers alone"}, "upstream down",
 		},
 		"an unanswered mail": {
-			[]BackendFacts{server("a:143", PoolServer{HasUnanswered: true}, failing), healthy},
-			[]string{"has not answered stay there"}, "kill -9",
+			[]BackendFacts{server("a:143", PoolServer{Unanswered: 1}, failing), healthy},
+			[]string{"has not answered stay there"}, "upstream down",
+		},
+		"a hang takes all login processes": {
+			[]BackendFacts{server("a:143", hanging, silent), healthy},
+			[]string{"has been hanging", "kill -9"}, "process_limit",
+		},
+		"a hang takes all mail processes": {
+			[]BackendFacts{server("a:143", hanging, atLimit), healthy},
+			[]string{"has been hanging", "kill -9", "Internal error occurred"}, "Its log has the reason",
+		},
+		"a short hang takes all login processes": {
+			[]BackendFacts{server("a:143", PoolServer{HangsFor: time.Minute}, silent), healthy},
+			[]string{"stay there"}, "fail over",
+		},
+		"a hang with a named cause": {
+			[]BackendFacts{server("a:143", hanging, named), healthy},
+			[]string{"has been hanging", "Temporary authentication failure", "user database"}, "mount",
+		},
+		"a drain leaves users": {[]BackendFacts{drained, healthy}, []string{"warning move_delayed", "2 users", "kill -9"}, "critical"},
+		"a slow command":       {[]BackendFacts{server("a:143", PoolServer{Unanswered: 1}), healthy}, nil, "backend"},
+		"users wait beside unanswered work": {
+			[]BackendFacts{server("a:143", PoolServer{UsersWaitFor: time.Minute, Unanswered: 1}, failing), healthy},
+			[]string{"return_delayed"}, "upstream down",
 		},
 		"users wait": {
 			[]BackendFacts{server("a:143", PoolServer{UsersWaitFor: 80500 * time.Millisecond}, dead), healthy},
@@ -70,5 +98,18 @@ func TestPoolProblems(t *testing.T) {
 		if strings.Contains(text, tt.lacks) {
 			t.Errorf("%s: %q is in %q", name, tt.lacks, text)
 		}
+	}
+}
+
+// TestNamedCauseWinsAcrossNodes: only the second node has got the server's error.
+func TestNamedCauseWinsAcrossNodes(t *testing.T) {
+	b := &BackendFacts{Upstream: "mail", Address: "a:143", PoolServer: PoolServer{HangsFor: criticalHang}}
+	named := serviceProblem(b, health.Status{Service: health.IMAP, State: health.Failing, Err: errors.New("no user database")})
+	got := joinProblems([]Node{
+		{Name: "n1", Report: Report{Problems: withHang(b, nil, true)}},
+		{Name: "n2", Report: Report{Problems: withHang(b, []Problem{named}, true)}},
+	})
+	if len(got) != 1 || got[0].Cause != named.Cause || got[0].Remedy != named.Remedy {
+		t.Errorf("got %+v", got)
 	}
 }

@@ -54,6 +54,7 @@ type Problem struct {
 	protocols []string             // the only ones that the problem can disturb; nil: any
 	upstream  string               // the only one whose users it can disturb; empty: any
 	inferred  bool                 // from traffic, and not checked directly
+	evidence  evidence             // of a backend's service
 	symptom   *clientstage.Symptom // that it explains, or nil
 }
 
@@ -118,7 +119,10 @@ func (p *Problem) merge(other Problem) {
 	p.Nodes = slices.Concat(p.Nodes, other.Nodes)
 	p.Stages = slices.Compact(slices.Sorted(slices.Values(slices.Concat(p.Stages, other.Stages))))
 	p.Isolated = p.Isolated && other.Isolated
-	p.Cause = cmp.Or(p.Cause, other.Cause)
+	if p.Cause == "" && other.Cause != "" { // the remedy of the first node can only be a guess
+		p.Cause = other.Cause
+		p.Remedy = other.Remedy
+	}
 	p.addCount(other.Count)
 	if urgency(other.Severity) > urgency(p.Severity) {
 		p.Severity = other.Severity

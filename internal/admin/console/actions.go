@@ -168,10 +168,7 @@ var actions = map[string]action{
 		question: "Drain the backend %s?",
 		button:   "Drain",
 		subject:  serverSubject,
-		details: func(v *visit) (string, error) {
-			return v.withdrawalDetails("Its users are moved to the other backends, one after another. " +
-				"Their mail programs reconnect automatically.")
-		},
+		details:  func(v *visit) (string, error) { return v.withdrawalDetails("draining") },
 		show: func(v *visit) error {
 			return v.withdrawServer("upstream drain", "draining", "The backend is being drained.")
 		},
@@ -182,10 +179,8 @@ var actions = map[string]action{
 		question: "Take the backend %s out of use?",
 		button:   "Take it out of use",
 		subject:  serverSubject,
-		details: func(v *visit) (string, error) {
-			return v.withdrawalDetails("All its users are moved to the other backends at the same time.")
-		},
-		show: func(v *visit) error { return v.withdrawServer("upstream down", "down", "The backend is out of use.") },
+		details:  func(v *visit) (string, error) { return v.withdrawalDetails("down") },
+		show:     func(v *visit) error { return v.withdrawServer("upstream down", "down", "The backend is out of use.") },
 	},
 	"server up": {
 		admin:    true,

@@ -10,6 +10,7 @@ import (
 
 	"github.com/starling-mail/starling/internal/admin"
 	"github.com/starling-mail/starling/internal/auth/source"
+	"github.com/starling-mail/starling/internal/base/display"
 	"github.com/starling-mail/starling/internal/proxy/director"
 	"github.com/starling-mail/starling/internal/status"
 	"github.com/starling-mail/starling/mailbox"
@@ -28,7 +29,28 @@ type serversPage struct {
 // A serverRow is a server with the decisions of administrators, and its row of the overview.
 type serverRow struct {
 	admin.UpstreamServer
-	Overview backendRow // empty if the overview lacks the server
+	Overview  backendRow // empty if the overview lacks the server
+	DrainWait admin.DrainWait
+}
+
+// Name returns UPSTREAM/ADDRESS.
+func (row serverRow) Name() string { return row.Upstream + "/" + row.Address }
+
+// Obstacle returns a word for the reason why the server takes no users, or "".
+func (row serverRow) Obstacle() string {
+	switch {
+	case row.State != "up":
+		return row.State
+	case len(row.Failing) > 0:
+		return "unreachable"
+	case row.Hanging:
+		return "hanging"
+	case len(row.Problems) > 0 && row.Problems[0].State == admin.ServerFull:
+		return admin.ServerFull
+	case len(row.Problems) > 0:
+		return "failing"
+	}
+	return ""
 }
 
 func (v *visit) servers() error {
@@ -55,6 +77,12 @@ func (v *visit) servers() error {
 		v.refuseForm("search", fieldError{lookupErr, "user"})
 	}
 	page.Rows = serverRows(page.Servers.Servers, backendRows(summary.Backends))
+	for i := range page.Rows {
+		row := &page.Rows[i]
+		if row.Pool { // an error means that a reload has just removed the server
+			row.DrainWait, _ = do(v, admin.GetDrainWait{Server: row.Name()})
+		}
+	}
 	page.Silent = strings.Join(page.Unanswered, ", ")
 	page.Missing = strings.Join(page.Servers.Missing, ", ")
 	return v.show("servers", "Backends", page)
@@ -109,14 +137,24 @@ func serverRows(servers []admin.UpstreamServer, overview []backendRow) []serverR
 	return rows
 }
 
-// Pools returns the names of the servers to which users can be moved.
-func (p serversPage) Pools() (names []string) {
-	for _, s := range p.Servers.Servers {
-		if s.Pool {
-			names = append(names, s.Upstream+"/"+s.Address)
+// Targets returns the servers to which users can be moved.
+func (p serversPage) Targets() []serverRow {
+	return slices.DeleteFunc(slices.Clone(p.Rows), func(row serverRow) bool { return !row.Pool })
+}
+
+// MoveHasEffect reports whether the user who was found is at the place that an administrator has chosen.
+func (p serversPage) MoveHasEffect() bool {
+	return p.Found.Moved == p.Found.Upstream || p.Found.Moved == p.Found.Upstream+"/"+p.Found.Address
+}
+
+// MoveObstacle returns the Obstacle of the server that an administrator has chosen for that user.
+func (p serversPage) MoveObstacle() string {
+	for _, row := range p.Rows {
+		if row.Name() == p.Found.Moved {
+			return row.Obstacle()
 		}
 	}
-	return names
+	return ""
 }
 
 func serverSubject(v *visit) (string, error) {
@@ -146,8 +184,9 @@ func (v *visit) checkDrainWait() error {
 	if err != nil || delay.Seconds == 0 {
 		return err
 	}
-	const text = "users have just had to leave %s, and could lose mail if they returned to it now; try again in %d seconds"
-	return refuse(mailbox.Cannot, fmt.Sprintf(text, delay.Vacated, delay.Seconds))
+	const text = "users have just had to leave %s, and could lose mail if they returned to it now; " +
+		"the list shows when the drain is possible"
+	return refuse(mailbox.Cannot, fmt.Sprintf(text, delay.Vacated))
 }
 
 // unreached returns a further sentence for the notice about a decision, or "".
@@ -158,25 +197,56 @@ func unreached(d admin.Decided) string {
 	return " These nodes will apply the change when they reconnect: " + strings.Join(d.Unanswered, ", ") + "."
 }
 
-// withdrawalDetails describes the effect of draining the server in the form, or of taking it down. For the
-// last working server it adds the field "last" to the question, without which the change is refused.
-func (v *visit) withdrawalDetails(usual string) (string, error) {
+// withdrawalDetails describes the effect of giving the server in the form a state. If no other server can
+// take its users, it adds the field "last" to the question, without which the change is refused.
+func (v *visit) withdrawalDetails(state string) (string, error) {
+	if state == "draining" {
+		if err := v.checkDrainWait(); err != nil {
+			return "", err
+		}
+	}
 	list, err := do(v, admin.ListServers{})
 	if err != nil {
 		return "", err
 	}
-	name := v.field("server")
-	pool, address, _ := strings.Cut(name, "/")
-	inPool := slices.DeleteFunc(list.Servers, func(s admin.UpstreamServer) bool { return s.Upstream != pool })
-	isLast := slices.ContainsFunc(inPool, func(s admin.UpstreamServer) bool { return s.Address == address && s.Last })
-	noneInUse := !slices.ContainsFunc(inPool, func(s admin.UpstreamServer) bool { return s.State == "up" }) // it is draining
-	if !isLast && !noneInUse {
+	pool, address, _ := strings.Cut(v.field("server"), "/")
+	var server admin.UpstreamServer
+	anyInUse := false
+	for _, s := range list.Servers {
+		if s.Upstream != pool {
+			continue
+		}
+		anyInUse = anyInUse || s.State == "up"
+		if s.Address == address {
+			server = s
+		}
+	}
+	if !server.Last && anyInUse {
 		v.r.PostForm.Del("last")
-		return usual, nil
+		return withdrawalEffect(server, state), nil
 	}
 	v.r.PostForm.Set("last", "yes")
+	if len(server.Failing) > 0 {
+		return "This backend is unreachable, and no other backend of the pool " + pool + " can take its users. " +
+			"They cannot log in until a backend works and is in use.", nil
+	}
 	return "This is the last working backend of the pool " + pool + ". Everybody who uses this pool will be disconnected, " +
 		"and cannot log in until you put a backend into use again.", nil
+}
+
+// withdrawalEffect describes how the users of a server reach the other ones.
+func withdrawalEffect(server admin.UpstreamServer, state string) string {
+	effect := "All its users are moved to the other backends at the same time."
+	unanswered := ` It has not answered the mail or commands of %s. First stop it with "kill -9" or reset its machine, ` +
+		"or it may do that work while they are on another backend."
+	if state == "draining" {
+		effect = "Its users are moved to the other backends, one after another. Their mail programs reconnect automatically."
+		unanswered = " It has not answered the mail or commands of %s. They stay there until it answers."
+	}
+	if server.UnansweredUsers == 0 {
+		return effect
+	}
+	return effect + fmt.Sprintf(unanswered, display.Count(server.UnansweredUsers, "user"))
 }
 
 // withdrawServer drains the server in the form, or takes it down.

@@ -42,7 +42,12 @@ func (p *fakePool) Change(_ context.Context, c admin.ChangeServer) (admin.Decide
 	return admin.Decided{Unanswered: []string{"n3"}}, nil
 }
 
-func (p *fakePool) DrainWait(string) (admin.DrainWait, error) { return p.wait, nil }
+func (p *fakePool) DrainWait(server string) (admin.DrainWait, error) {
+	if server == p.wait.Vacated {
+		return admin.DrainWait{}, nil
+	}
+	return p.wait, nil
+}
 
 // TestServers lets an administrator take a server out of use, and move a user.
 func TestServers(t *testing.T) {
@@ -59,7 +64,7 @@ func TestServers(t *testing.T) {
 	b.press("Use again").press("Use it again").sees("The backend is in use. These nodes will apply the change when they reconnect: n3.")
 	b.press("Take out of use").press("Take it out of use").sees("The backend is out of use.", "down")
 	b.get("/servers?user="+ada).sees("ada@example.org is logged in, or was a moment ago, on pool/a:993").press("Move", "server", "pool/b:993").sees("Move "+ada+" to pool/b:993?").press("Move the user").
-		sees("The user is moved.", "because an administrator has chosen pool/b:993")
+		sees("The user is moved.", "An administrator has chosen pool/b:993, but that backend is unreachable.")
 	b.checkForms()
 	s.logs(t, root, "upstream move", ada, `"server":"pool/b:993"`)
 }
@@ -124,4 +129,56 @@ func TestLastServer(t *testing.T) {
 	b.press("Drain").sees(warning).press("Drain").find(`notice wrong[^>]*>[^<]*cannot log in`)
 	pool.servers[0].Last = false
 	b.press("Take out of use").sees("pool/a:993", warning).press("Take it out of use").sees("pool/a:993 – down")
+}
+
+// onTwoServers returns the page about the backends pool/a:993 and pool/b:993, which have these states.
+func onTwoServers(t *testing.T, a, b admin.UpstreamServer) (*fakePool, *browser) {
+	a.Address, b.Address = "a:993", "b:993"
+	pool := &fakePool{servers: []admin.UpstreamServer{a, b}}
+	for i := range pool.servers {
+		pool.servers[i].Upstream = "pool"
+		pool.servers[i].Pool = true
+	}
+	s := newSite(t, func(o *Options) { o.Admin.Director = pool })
+	return pool, newBrowser(t, s).logIn(root, rootPassword).get("/servers")
+}
+
+func TestReasonForUsersServer(t *testing.T) {
+	pool, b := onTwoServers(t, admin.UpstreamServer{State: "up"}, admin.UpstreamServer{State: "draining"})
+	b.get("/servers?user="+ada).sees("pool/a:993 (up)", "pool/b:993 (draining)").misses("has chosen")
+	b.press("Move", "server", "pool/b:993").press("Move the user")
+	b.sees("An administrator has chosen pool/b:993, but that backend is draining.").misses("because an administrator")
+	pool.servers[1].State = "up"
+	b.get("/servers?user=" + ada).sees("but the user has not moved there yet.")
+	for _, place := range []string{"pool/a:993", "pool"} {
+		pool.moved = place
+		b.get("/servers?user=" + ada).sees("because an administrator has chosen " + place + ".")
+	}
+}
+
+func TestDrainOfUnreachableLastServer(t *testing.T) {
+	unreachable := admin.UpstreamServer{State: "up", Last: true, Failing: []string{"n1"}}
+	_, b := onTwoServers(t, unreachable, admin.UpstreamServer{State: "down"})
+	b.press("Drain").sees("This backend is unreachable, and no other backend of the pool pool can take its users.").misses("last working")
+	b.press("Drain").sees("draining")
+}
+
+func TestDrainWaitPrecedesQuestion(t *testing.T) {
+	pool, b := onTwoServers(t, admin.UpstreamServer{State: "up"}, admin.UpstreamServer{State: "down"})
+	pool.wait = admin.DrainWait{Seconds: 90, Vacated: "pool/b:993"}
+	b.press("Drain").sees("have just had to leave pool/b:993", "drain possible in 90 seconds").misses("Drain the backend")
+	pool.wait.Seconds = 88
+	b.get("/servers").find(`(?s)id="live".*drain possible in 88 seconds.*</table>`)
+	pool.wait = admin.DrainWait{}
+	b.get("/servers").misses("drain possible")
+	b.press("Drain").sees("Drain the backend pool/a:993?")
+}
+
+func TestHangingServer(t *testing.T) {
+	full := []admin.ServerProblem{{Node: "n1", Service: "imap", State: admin.ServerFull}}
+	hanging := admin.UpstreamServer{State: "up", Hanging: true, UnansweredUsers: 2, Problems: full}
+	_, b := onTwoServers(t, hanging, admin.UpstreamServer{State: "up"})
+	b.sees("pool/a:993 – hanging 2 users waiting for an answer").misses("is full")
+	b.press("Drain").sees("of 2 users. They stay there until it answers.")
+	b.get("/servers").press("Take out of use").sees("kill -9")
 }

@@ -153,7 +153,7 @@ func (d *Director) isWithdrawn(s *server, hash uint64) bool {
 // d.mu is held.
 func (d *Director) unfinishedOn(u *user, list []choice, last uint64) *server {
 	for _, c := range list {
-		if d.isUnanswered(u, c.server) {
+		if c.work.groups[u.key] {
 			return c.server
 		}
 	}

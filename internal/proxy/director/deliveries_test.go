@@ -93,7 +93,7 @@ func (s *deliverySim) attempt(ctx context.Context, d *Director, name string) (de
 	server := d.healthOf(h.Address())
 	switch {
 	case h.Address() != "a":
-		if d.InUse("pool/a") && slices.ContainsFunc(s.nodes, func(d *Director) bool { return d.healthOf("a").HasUnanswered(name) }) {
+		if d.InUse("pool/a") && slices.ContainsFunc(s.nodes, func(d *Director) bool { return d.healthOf("a").HasAbandoned(name) }) {
 			s.t.Errorf("%s has failed over from a mail that may still be stored", name)
 		}
 		server.Served(health.LMTP, name, resultOK)
@@ -105,7 +105,7 @@ func (s *deliverySim) attempt(ctx context.Context, d *Director, name string) (de
 	case s.fault == hangs:
 		answered := server.Waiting(health.LMTP, name, true)
 		defer answered()
-		server.SentMail(name)
+		defer server.SentMail(name)(true)
 		session := beginSession(h, ending.Writing|ending.Delivering)
 		defer session.Close()
 		for timeout := time.Now().Add(time.Minute); time.Now().Before(timeout) && !session.work.Ended(); {

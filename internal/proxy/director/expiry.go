@@ -124,10 +124,7 @@ func (h *Hold) AwaitsReturn() bool {
 func (d *Director) updateExpiry(u *user) {
 	group := cmp.Or(u.domain, u)
 	s := u.server
-	isUnanswered := s.health.HasUnanswered(u.name)
-	if isUnanswered {
-		d.addUnanswered(s, group.key)
-	}
+	isUnanswered := d.keepForAbandonedWork(u)
 	if u.served || isUnanswered {
 		d.send(task{question: question{kind: askKeep, user: group.key, server: s.hash}})
 		s.lastServed = time.Now()

@@ -1,6 +1,7 @@
 package director
 
 import (
+	"context"
 	"testing"
 	"time"
 
@@ -22,7 +23,16 @@ func onTwoServers(t *testing.T, test func(*testing.T, *network, []*Director)) {
 func (d *Director) hang(address string, accounts ...string) {
 	for _, account := range accounts {
 		d.healthOf(address).Waiting(health.LMTP, account, true)
+		d.healthOf(address).SentMail(account)
 	}
+}
+
+// timeOutCommand abandons a command of an account.
+func timeOutCommand(s *health.Server, account string) {
+	session := s.NewSession()
+	session.LoggedIn(account)
+	session.TimedOut()
+	session.Close()
 }
 
 // failOnA makes the server a failing, by a failure of ada's own.
@@ -45,9 +55,15 @@ func TestNoFailoverToHangingServer(t *testing.T) {
 			nodes[1].hang("b", "bob")
 			nodes[2].hang("b", "eve")
 		}, true},
-		"a login and a command on another node": {func(nodes []*Director) {
+		"logins and recipients": {func(nodes []*Director) {
+			for _, service := range []health.Service{health.IMAP, health.LMTP} {
+				nodes[0].healthOf("b").Waiting(service, "bob", false)
+				nodes[0].healthOf("b").Waiting(service, "eve", false)
+			}
+		}, false},
+		"a QUIT and a command on another node": {func(nodes []*Director) {
 			b := nodes[1].healthOf("b")
-			b.Waiting(health.POP3, "bob", false)
+			b.SentQuit("bob")
 			session := b.NewSession()
 			session.LoggedIn("eve")
 			session.Sent()
@@ -158,8 +174,11 @@ func TestHangingServerKeepsItsUsers(t *testing.T) {
 		if newcomer := d.LikelyServer("pool", "fay"); mustLeave(ada) || mustLeave(waiting) || newcomer != "a" {
 			t.Errorf("ada leaves: %t, a waiting login: %t; a new user gets %s", mustLeave(ada), mustLeave(waiting), newcomer)
 		}
-		if got := nodes[1].Health().Servers["pool/a"]; got.HangsFor < ending.MaxStoragePause || got.Works {
-			t.Errorf("operators see %+v", got)
+		for _, node := range nodes {
+			got := node.Health().Servers["pool/a"]
+			if got.HangsFor < ending.MaxStoragePause || got.Unanswered != 2 || got.Works {
+				t.Errorf("on %s, operators see %+v", node.self, got)
+			}
 		}
 		d.Decide(t.Context(), State+"pool/a", Down)
 		if got := d.mustHold(t, "ada").Address(); got != "b" {
@@ -172,10 +191,10 @@ func TestHangingServerKeepsItsUsers(t *testing.T) {
 // the first node. Other users leave, unless they are in her domain and must stay with her.
 func TestNoFailoverFromUnansweredWork(t *testing.T) {
 	const ada, bob, eve = "ada@example.org", "bob@example.org", "eve@example.net"
-	mail := func(a *health.Server) { a.SentMail(ada) }
-	command := func(a *health.Server) { a.GaveUp(ada) }
-	success := func(service health.Service) func(*network, []*Director) {
-		return func(_ *network, nodes []*Director) { nodes[2].healthOf("a").Served(service, "cat", resultOK) }
+	mail := func(a *health.Server) { a.SentMail(ada)(true) }
+	command := func(a *health.Server) { timeOutCommand(a, ada) }
+	success := func(service health.Service, account string) func(*network, []*Director) {
+		return func(_ *network, nodes []*Director) { nodes[2].healthOf("a").Served(service, account, resultOK) }
 	}
 	nothing := func(*network, []*Director) {}
 	for name, tt := range map[string]struct {
@@ -185,11 +204,12 @@ func TestNoFailoverFromUnansweredWork(t *testing.T) {
 	}{
 		"a mail":                  {mail, nothing, true},
 		"a command":               {command, nothing, true},
-		"an answered mail":        {func(a *health.Server) { a.SentMail(ada)() }, nothing, false},
-		"a mail, then a mail":     {mail, success(health.LMTP), false},
-		"a mail, then a command":  {mail, success(health.Commands), true},
-		"a command, then another": {command, success(health.Commands), false},
-		"a command, then a login": {command, success(health.IMAP), true},
+		"an answered mail":        {func(a *health.Server) { a.SentMail(ada)(false) }, nothing, false},
+		"a mail, then a mail":     {mail, success(health.LMTP, ada), false},
+		"a mail, then another's":  {mail, success(health.LMTP, "cat"), true},
+		"a mail, then a command":  {mail, success(health.Commands, ada), true},
+		"a command, then another": {command, success(health.Commands, ada), false},
+		"a command, then a login": {command, success(health.IMAP, ada), true},
 		"a mail, then down and up": {mail, func(_ *network, nodes []*Director) {
 			nodes[0].Decide(nodes[0].ctx, State+"pool/a", Down)
 			elapse(time.Second)
@@ -245,7 +265,7 @@ func TestWorkThatHangsDuringFailover(t *testing.T) {
 		if !mustLeave(h) {
 			t.Fatal("ada does not fail over")
 		}
-		d.healthOf("a").GaveUp("ada")
+		timeOutCommand(d.healthOf("a"), "ada")
 		h.Release()
 		for _, node := range nodes {
 			if got := holdWithin(t, 2*movePause, node, "ada").Address(); got != "a" {
@@ -263,54 +283,69 @@ func TestReportedHang(t *testing.T) {
 		later    func(*health.Server)
 		reported bool
 	}{
-		"waiting":                 {2 * longHang, false, func(*health.Server) {}, true},
-		"waiting beside commands": {2 * longHang, false, func(a *health.Server) { a.Served(health.Commands, "cat", resultOK) }, false},
-		"timed out":               {2 * longHang, true, func(*health.Server) {}, true},
-		"timed out early":         {longHang / 2, true, func(*health.Server) { elapse(2 * longHang) }, false},
-		"timed out long ago":      {2 * longHang, true, func(*health.Server) { elapse(maxQuietHang) }, false},
-		"timed out, then a mail":  {2 * longHang, true, func(a *health.Server) { a.Served(health.LMTP, "cat", resultOK) }, false},
+		"waiting":                 {2 * time.Minute, false, func(*health.Server) {}, true},
+		"waiting beside commands": {2 * time.Minute, false, func(a *health.Server) { a.Served(health.Commands, "cat", resultOK) }, false},
+		"timed out":               {2 * time.Minute, true, func(*health.Server) {}, true},
+		"timed out long ago":      {2 * time.Minute, true, func(*health.Server) { elapse(2 * time.Hour) }, true},
+		"timed out, then a mail":  {2 * time.Minute, true, func(a *health.Server) { a.Served(health.LMTP, "cat", resultOK) }, false},
 	} {
 		onTwoServers(t, func(t *testing.T, _ *network, nodes []*Director) {
 			a := nodes[0].healthOf("a")
-			var timeouts []func()
+			var timeouts []func(abandoned bool)
 			for _, account := range []string{"bob", "eve"} {
-				a.SentMail(account)
-				timeouts = append(timeouts, a.Waiting(health.LMTP, account, true))
+				timeouts = append(timeouts, a.SentMail(account))
 			}
 			elapse(tt.lasts)
 			for _, timeOut := range timeouts {
 				if tt.timeOut {
-					timeOut()
+					timeOut(true)
 				}
 			}
-			elapse(longHang)
+			elapse(time.Minute)
 			tt.later(a)
 			elapse(time.Second)
-			if got := nodes[0].Health().Servers["pool/a"].HangsFor; (got >= 2*longHang) != tt.reported {
+			if got := nodes[0].Health().Servers["pool/a"].HangsFor; (got >= 2*time.Minute) != tt.reported {
 				t.Errorf("%s: operators see a hang of %v", name, got)
 			}
 		})
 	}
 }
 
-// TestLongHangEndsWithAnswer: its requests have timed out, so only an answer of the storage shows its end.
-func TestLongHangEndsWithAnswer(t *testing.T) {
-	inBubble(t, 0, func(t *testing.T, _ *network) {
-		var h hang
-		began := time.Now()
-		h.update(began, time.Time{}, true)
-		elapse(longHang)
-		h.update(began, time.Time{}, true)
-		elapse(time.Second)
-		h.update(time.Time{}, time.Time{}, true)
-		if !h.now {
-			t.Error("the hang ends with the timeouts")
-		}
-		h.update(time.Time{}, time.Now(), true)
-		if h.now {
-			t.Error("the hang outlasts an answer")
-		}
-	})
+// TestDrainLeavesUnansweredUsers: the second node has given up ada's mail. She stays on all nodes, and bob leaves.
+func TestDrainLeavesUnansweredUsers(t *testing.T) {
+	for name, end := range map[string]func(*Director){
+		"her next mail": func(d *Director) { d.healthOf("a").Served(health.LMTP, "ada", resultOK) },
+		"down":          func(d *Director) { d.Decide(d.ctx, State+"pool/a", Down) },
+		"down and up": func(d *Director) {
+			d.Decide(d.ctx, State+"pool/a", Down)
+			elapse(assessEvery / 10)
+			d.Decide(d.ctx, State+"pool/a", Draining)
+		},
+		"move":    func(d *Director) { d.Decide(d.ctx, Moved+"pool/ada", "pool/b") },
+		"an hour": func(d *Director) { d.healthOf("a").Served(health.Commands, "cat", resultOK) },
+	} {
+		onTwoServers(t, func(t *testing.T, _ *network, nodes []*Director) {
+			d := nodes[0]
+			ada, bob := connect(t, d, "ada"), connect(t, d, "bob")
+			nodes[1].healthOf("a").SentMail("ada")(true)
+			elapse(time.Second)
+			d.Decide(t.Context(), State+"pool/a", Draining)
+			elapse(time.Minute)
+			if next := nodes[2].LikelyServer("pool", "ada"); mustLeave(ada) || !mustLeave(bob) || next != "a" {
+				t.Errorf("ada leaves: %t, and would get %s; bob leaves: %t", mustLeave(ada), next, mustLeave(bob))
+			}
+			end(nodes[2])
+			elapse(time.Second)
+			exchangeEvidence(nodes)
+			elapse(2 * time.Second)
+			if name == "an hour" {
+				elapse(time.Hour)
+			}
+			if !mustLeave(ada) {
+				t.Errorf("after %s, ada stays", name)
+			}
+		})
+	}
 }
 
 // TestNoFailoverToEqualServer: a fault of both servers moves nobody, also before the first failover.
@@ -328,4 +363,73 @@ func TestNoFailoverToEqualServer(t *testing.T) {
 			t.Error("the user must leave")
 		}
 	})
+}
+
+// TestUnansweredCountsUsers: each counts once, also in a domain that is kept together, and on several nodes.
+func TestUnansweredCountsUsers(t *testing.T) {
+	for _, byDomain := range []bool{false, true} {
+		onTwoServers(t, func(t *testing.T, n *network, nodes []*Director) {
+			for _, d := range nodes {
+				n.configure(d.self, func(s *Settings) { s.Pools[0].ByDomain = byDomain })
+			}
+			nodes[1].hang("a", "ada@example.org", "bob@example.org")
+			nodes[2].hang("a", "ada@example.org")
+			elapse(2 * health.LateAfter)
+			d := nodes[0]
+			if users, hangs := d.Unanswered("pool/a"); users != 2 || !hangs {
+				t.Errorf("by domain %t: %d users, hangs: %t", byDomain, users, hangs)
+			}
+			if !d.StaysForAnswer("pool", "a", "ada@example.org") || d.StaysForAnswer("pool", "a", "eve@example.org") != byDomain {
+				t.Errorf("by domain %t: the wrong users stay", byDomain)
+			}
+			d.Decide(t.Context(), State+"pool/a", Down)
+			if users, hangs := d.Unanswered("pool/a"); users != 0 || hangs {
+				t.Errorf("after down: %d users, hangs: %t", users, hangs)
+			}
+		})
+	}
+}
+
+// TestReportOfOlderNode: 0.16.0 names only the users and the hanging servers.
+func TestReportOfOlderNode(t *testing.T) {
+	onTwoServers(t, func(t *testing.T, _ *network, nodes []*Director) {
+		d, a := nodes[0], hashOf("pool/a")
+		d.receiveStatus("n4", report{Life: lease, Hanging: []uint64{a}, Unanswered: map[uint64][]uint64{a: {hashOf("pool", "ada")}}})
+		if users, hangs := d.Unanswered("pool/a"); users != 1 || !hangs {
+			t.Errorf("%d users, hangs: %t", users, hangs)
+		}
+	})
+}
+
+// TestSilentIMAPBesideUnansweredWork: only a greeting for LMTP tells a hanging server from a frozen one.
+func TestSilentIMAPBesideUnansweredWork(t *testing.T) {
+	for name, tt := range map[string]struct{ hasLMTP, greets, hasWork, stays bool }{
+		"hanging":      {true, true, true, true},
+		"frozen":       {true, false, true, false},
+		"without LMTP": {false, true, true, false},
+		"without work": {true, true, false, false},
+	} {
+		onTwoServers(t, func(t *testing.T, n *network, nodes []*Director) {
+			d := nodes[0]
+			if tt.hasWork {
+				timeOutCommand(d.healthOf("a"), "ada")
+			}
+			probe := func(ctx context.Context, service health.Service, address string) health.Result {
+				if address != "a" || service == health.LMTP && tt.greets {
+					return resultOK
+				}
+				<-ctx.Done()
+				return health.Result{Outcome: health.Busy, Err: ctx.Err()}
+			}
+			n.configure(d.self, func(s *Settings) {
+				s.Pools[0].HasLMTP = tt.hasLMTP
+				s.Pools[0].Probe = probe
+			})
+			elapse(time.Minute)
+			users, _ := d.Unanswered("pool/a")
+			if next := d.LikelyServer("pool", "ada"); (next == "a") != tt.stays || (users == 1) != tt.stays {
+				t.Errorf("%s: ada gets %s, and %d users wait", name, next, users)
+			}
+		})
+	}
 }

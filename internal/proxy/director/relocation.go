@@ -20,7 +20,11 @@ func (d *Director) evictMisplaced() drainQueues {
 	draining := drainQueues{}
 	d.mu.Lock()
 	for s := range d.servers {
-		d.noteVacancy(s) // a short drain may be over before the next assessment
+		d.noteVacancy(s)      // a short drain may be over before the next assessment
+		d.forgetWorkIfGone(s) // and so may "down"
+		if d.InUse(s.id) {
+			clear(s.keptInDrain)
+		}
 	}
 	users := slices.Collect(maps.Values(d.users))
 	d.mu.Unlock()

@@ -69,11 +69,11 @@ func (s *simulation) outages() {
 		s.start(name)
 		s.configure(name, func(c *Settings) { c.Pools[0].Servers = testServers })
 		for _, server := range testServers {
-			s.node(name).healthOf(server).Served(health.LMTP, "another user", resultOK)
 			s.node(name).Decide(s.t.Context(), Weight+"pool/"+server, "")
 		}
 	}
 	elapse(lease) // for the probes
+	s.outlastAbandonedMail()
 	s.expectAllServed()
 }
 
@@ -101,7 +101,7 @@ func (s *simulation) outageStep(r *rand.Rand) {
 		d.condemn(server)
 		d.healthOf(server).Served(health.LMTP, fmt.Sprintf("user%d@example.org", r.IntN(simUsers)), resultFailed)
 	case 8:
-		d.healthOf(server).SentMail(fmt.Sprintf("user%d@example.org", r.IntN(simUsers)))
+		d.abandonMail(server, r)
 	case 9:
 		d.healthOf(server).Served(health.LMTP, "another user", resultOK)
 	}

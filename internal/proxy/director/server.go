@@ -6,6 +6,7 @@ import (
 	"time"
 
 	"github.com/starling-mail/starling/internal/base/pause"
+	"github.com/starling-mail/starling/internal/frontend/ending"
 	"github.com/starling-mail/starling/internal/proxy/health"
 )
 
@@ -55,6 +56,7 @@ type server struct {
 	stop    context.CancelFunc
 
 	probe            Probe
+	hasLMTP          bool                             // see Pool
 	probes           map[health.Service]chan struct{} // those in progress; each is closed at its end
 	passthrough      int                              // Holds with a session of another service than IMAP
 	statuses         []health.Status                  // at the last assessment; never changed in place
@@ -66,10 +68,16 @@ type server struct {
 	lastDead         time.Time
 	isolated         bool // the fault is this node's: after isolatedAfter, another node still reaches the server
 
-	replacesInboxes bool            // according to any node
-	hang            hang            // according to this node
-	hangs           bool            // according to any node
-	unanswered      map[uint64]bool // the keys of the users for whom the server may still do this node's work
+	replacesInboxes bool      // according to any node
+	hangs           bool      // according to any node
+	lastLongHang    time.Time // see resumeSpread
+
+	ownWork    unansweredWork // of this node
+	work       unansweredWork // of all nodes
+	lastAnswer time.Time      // see health.Unanswered
+	// keptInDrain has the users whom the present drain has had to leave there, by their keys. The
+	// Notice identifies the attempt. See keepsAgain.
+	keptInDrain map[uint64]*ending.Notice
 
 	lastServed           time.Time // the end of the last connection that it has served through this node
 	vacancyEndsElsewhere time.Time // the latest one that another node has reported
@@ -84,7 +92,9 @@ func (d *Director) newServer(pool, address string) *server {
 	s := &server{pool: pool, address: address, id: pool + "/" + address}
 	s.hash = hashOf(s.id)
 	s.health = d.o.Health.Pin(pool, address)
-	s.unanswered = map[uint64]bool{}
+	s.ownWork = newUnansweredWork()
+	s.work = newUnansweredWork()
+	s.keptInDrain = map[uint64]*ending.Notice{}
 	s.probes = map[health.Service]chan struct{}{}
 	ctx, stop := context.WithCancel(d.ctx)
 	s.stop = stop
@@ -143,11 +153,10 @@ const assessEvery = 500 * time.Millisecond
 // watchServer keeps the condition of a server up to date, and starts the probes that are due.
 func (d *Director) watchServer(ctx context.Context, s *server) {
 	for ctx.Err() == nil {
-		hangsSince := s.health.HangsSince() // not in assess, because it reads all sessions
 		d.mu.Lock()
-		d.setUnanswered(s, s.health.Unanswered()) // with the lock, or it could undo addUnanswered
-		s.hang.update(hangsSince, s.health.LastStorageAnswer(), len(s.unanswered) > 0)
+		d.readUnanswered(s)
 		d.assess(s)
+		d.forgetWorkIfGone(s)
 		d.failOver(s)
 		for _, service := range health.Probed() {
 			if s.health.ProbeDue(service) {
@@ -163,6 +172,8 @@ func (d *Director) watchServer(ctx context.Context, s *server) {
 // and acts on a change. d.mu is held.
 func (d *Director) assess(s *server) {
 	peers := d.reportsOn(s)
+	d.sumUnanswered(s)
+	d.updateHang(s, peers.hangs)
 	s.health.UpdateStall()
 	statuses := s.health.Statuses(s.hasSessions() || peers.serving)
 	d.logStatuses(s, statuses)
@@ -183,7 +194,6 @@ func (d *Director) assess(s *server) {
 	s.statuses = statuses
 	s.observed = observed
 	s.replacesInboxes = replacesInboxes
-	d.setHangs(s, s.hang.lasts() || peers.hangs)
 	s.condition = max(observed, peers.condition)
 
 	d.noteCondition(s)

@@ -17,6 +17,7 @@ import (
 
 	"github.com/starling-mail/starling/e2e/testhost"
 	"github.com/starling-mail/starling/internal/frontend/ending"
+	"github.com/starling-mail/starling/internal/proxy/health"
 )
 
 var moreSeeds = flag.Uint64("seeds", 0, "number of seeds for the simulations")
@@ -101,10 +102,11 @@ const simUsers = 6
 // A simulation has clients that connect users at random, and records the commands that reach servers.
 type simulation struct {
 	*network
-	seed     uint64
-	fault    fault
-	commands int               // the most in one session
-	clients  map[string]func() // ends the clients of a node
+	seed        uint64
+	stopClients map[string]func() // by node, which goes on running
+	fault       fault
+	commands    int               // the most in one session
+	clients     map[string]func() // ends the clients of a node
 
 	slowWrites atomic.Bool
 
@@ -221,6 +223,7 @@ func (s *simulation) startClients(name string) {
 		r := rand.New(rand.NewPCG(s.seed, hashOf(name)+uint64(user)))
 		clients.Go(func() { s.client(ctx, name, d, user, r) })
 	}
+	s.stopClients[name] = cancel
 	s.clients[name] = func() {
 		d.stop()
 		cancel()
@@ -270,7 +273,7 @@ func (s *simulation) plant(q *request) func(*reply) {
 // simulate runs one simulation, and describes the first user on two servers.
 func simulate(t *testing.T, seed uint64, f fault, events func(*simulation)) (twice string) {
 	inBubble(t, seed, func(t *testing.T, n *network) {
-		s := &simulation{network: n, seed: seed, fault: f, commands: 24, clients: map[string]func(){}, on: map[int]string{}, moves: map[int]int{}}
+		s := &simulation{network: n, seed: seed, fault: f, commands: 24, clients: map[string]func(){}, stopClients: map[string]func(){}, on: map[int]string{}, moves: map[int]int{}}
 		s.used = map[userOnServer]time.Time{}
 		n.tamper = s.plant
 		events(s)
@@ -302,9 +305,13 @@ func (s *simulation) randomEvents() {
 		s.start(name)
 	}
 	time.Sleep(lease + 2*movePause)
+	faults := rand.New(rand.NewPCG(s.seed, 1))
 	for range 40 {
 		time.Sleep(time.Duration(r.IntN(5000)) * time.Millisecond)
 		s.step(r, names, lists, restarts)
+		if d := s.node(names[faults.IntN(len(names))]); d != nil && faults.IntN(20) == 0 {
+			d.abandonMail(testServers[faults.IntN(len(testServers))], faults)
+		}
 	}
 	s.slowWrites.Store(false)
 	s.heal()
@@ -318,10 +325,47 @@ func (s *simulation) randomEvents() {
 	for _, server := range testServers {
 		s.node("n1").Decide(s.t.Context(), State+"pool/"+server, "")
 	}
+	s.outlastAbandonedMail()
 	s.expectAllServed()
 }
 
-// expectAllServed is called when all nodes and servers work, and no server owes an answer.
+// abandonMail lets a server leave the mail of some user unanswered.
+func (d *Director) abandonMail(server string, r *rand.Rand) {
+	ended := d.healthOf(server).SentMail(fmt.Sprintf("user%d@example.org", r.IntN(simUsers)))
+	ended(true)
+}
+
+// outlastAbandonedMail checks that time alone ends it, once all servers answer somebody else.
+func (s *simulation) outlastAbandonedMail() {
+	for _, name := range simNodes {
+		for _, server := range testServers {
+			s.node(name).healthOf(server).Served(health.LMTP, "another user", resultOK)
+		}
+	}
+	if !s.hasUnansweredWork() {
+		return
+	}
+	for _, name := range simNodes {
+		s.stopClients[name]() // an hour of their traffic would take too long
+	}
+	elapse(time.Hour + leasesPerLife*3*lease)
+	if s.hasUnansweredWork() {
+		s.t.Error("a user is still held by unanswered work")
+	}
+}
+
+func (s *simulation) hasUnansweredWork() bool {
+	for _, name := range simNodes {
+		for _, server := range testServers {
+			if users, hangs := s.node(name).Unanswered("pool/" + server); users > 0 || hangs {
+				return true
+			}
+		}
+	}
+	return false
+}
+
+// expectAllServed is called when all nodes and servers work, and no work is unanswered.
 func (s *simulation) expectAllServed() {
 	ctx, cancel := context.WithTimeout(s.t.Context(), 3*time.Minute)
 	defer cancel()

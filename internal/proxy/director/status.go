@@ -37,6 +37,8 @@ type report struct {
 	Hanging []uint64 `json:"hanging,omitempty"`
 	// Unanswered has the sorted users for whom each server may still do this node's work.
 	Unanswered map[uint64][]uint64 `json:"unanswered,omitempty"`
+	// Work has the details of that work. Nodes of 0.16.0 send none.
+	Work map[uint64]workReport `json:"work,omitempty"`
 	// Vacated has the time for which each server still counts as vacated.
 	Vacated map[uint64]time.Duration `json:"vacated,omitempty"`
 	// Failovers has those among Waiting. It is never nil, or nodes of 0.15.0 would move further users.
@@ -44,7 +46,8 @@ type report struct {
 	// Staying has the servers of the users whose move waits for their work on this node.
 	Staying map[uint64]uint64 `json:"staying,omitempty"`
 
-	until instant // when the receiver forgets the report
+	received time.Time
+	until    instant // when the receiver forgets the report
 }
 
 // A clusterView is this node's knowledge of the other nodes.
@@ -181,6 +184,7 @@ func (d *Director) nextReport() report {
 		Failovers: d.waitingFailovers(),
 
 		Unanswered: map[uint64][]uint64{},
+		Work:       map[uint64]workReport{},
 		Vacated:    map[uint64]time.Duration{},
 	}
 	clear(d.view.waiting)
@@ -210,11 +214,12 @@ func (r *report) describe(s *server) {
 	if s.health.ReplacesInboxes() {
 		r.ReplacingInboxes = append(r.ReplacingInboxes, s.hash)
 	}
-	if s.hang.lasts() {
+	if s.isStalled() || s.isResuming() {
 		r.Hanging = append(r.Hanging, s.hash)
 	}
-	if len(s.unanswered) > 0 {
-		r.Unanswered[s.hash] = slices.Sorted(maps.Keys(s.unanswered))
+	if len(s.ownWork.groups) > 0 {
+		r.Unanswered[s.hash] = slices.Sorted(maps.Keys(s.ownWork.groups))
+		r.Work[s.hash] = s.ownWork.report()
 	}
 	if s.isUnusable(health.IMAP) { // the other nodes may trust the server
 		return
@@ -251,6 +256,7 @@ func (d *Director) hurry(u *user) {
 // receiveStatus stores another node's report. It evicts the users for whom that node waits (see
 // hurry), if this node agrees that they should leave their server.
 func (d *Director) receiveStatus(from string, r report) {
+	r.received = time.Now()
 	r.until = d.now().add(r.Life)
 	d.mu.Lock()
 	defer d.mu.Unlock()
@@ -301,9 +307,9 @@ type Health struct {
 
 // A PoolServer says why the users of a server have to wait.
 type PoolServer struct {
-	HangsFor time.Duration // according to this node; 0 if it does not hang
-	// HasUnanswered means that users stay because the server may still do work for them.
-	HasUnanswered bool
+	HangsFor time.Duration // 0 if it does not hang
+	// Unanswered counts the users who stay because the server may still do work for them.
+	Unanswered int
 	// UsersWaitFor is the time until users who cannot use the server may return to an earlier one.
 	UsersWaitFor time.Duration
 	// AwaitedFor is the time until the users of a server that a reload has removed may return to this one.
@@ -317,14 +323,17 @@ type PoolServer struct {
 func (d *Director) describeServers() map[string]PoolServer {
 	servers := make(map[string]PoolServer)
 	for s := range d.servers {
-		servers[s.id] = PoolServer{
-			HangsFor:      s.hang.duration(),
-			HasUnanswered: len(s.unanswered) > 0,
-			UsersWaitFor:  d.usersWaitFor(s),
-			AwaitedFor:    d.awaitedFor(s),
-			Works:         d.works(s),
-			TakesUsers:    find(withoutZeroWeights(d.inUse(s.pool)), s.hash) != nil,
+		described := PoolServer{
+			UsersWaitFor: d.usersWaitFor(s),
+			AwaitedFor:   d.awaitedFor(s),
+			Works:        d.works(s),
+			TakesUsers:   find(withoutZeroWeights(d.inUse(s.pool)), s.hash) != nil,
 		}
+		if !d.isGone(s) {
+			described.HangsFor = s.hangsFor()
+			described.Unanswered = len(s.work.accounts)
+		}
+		servers[s.id] = described
 	}
 	return servers
 }

@@ -22,7 +22,7 @@ const (
 	maxTrial   = time.Minute
 )
 
-var errDeliveriesHang = errors.New("deliveries have hung for two minutes, as they do if a mount hangs")
+var errDeliveriesHang = errors.New("deliveries have hung for two minutes")
 
 // A stall lasts from the moment at which several deliveries hang until the next success. It outlives these
 // deliveries, so that a failover does not make the next mail wait again.
@@ -163,6 +163,9 @@ func (s *Server) withHangingDeliveries(statuses []Status) []Status {
 	i := slices.IndexFunc(statuses, func(status Status) bool { return status.Service == LMTP })
 	if i < 0 {
 		return append(statuses, hanging)
+	}
+	if statuses[i].NamesCause() {
+		hanging.Err = statuses[i].Err
 	}
 	statuses[i] = worse(hanging, statuses[i])
 	return statuses

@@ -1,6 +1,9 @@
 package health
 
 import (
+	"errors"
+	"io"
+	"os"
 	"slices"
 	"strings"
 	"testing"
@@ -217,4 +220,22 @@ func TestStallEndsOnAllNodes(t *testing.T) {
 			serve(active, LMTP, ok, "ada")
 		}
 	})
+}
+
+// TestHangingDeliveriesKeepNamedCause: recipients also wait if the server has lost its user database.
+func TestHangingDeliveriesKeepNamedCause(t *testing.T) {
+	named := errors.New("451 user lookup failed")
+	for cause, want := range map[error]error{named: named, os.ErrDeadlineExceeded: errDeliveriesHang, io.EOF: errDeliveriesHang} {
+		synctest.Test(t, func(t *testing.T) {
+			a := new(Monitor).Pin("pool", "a")
+			for _, account := range []string{"ada", "bob", "cat"} {
+				a.Waiting(LMTP, account, false)
+			}
+			watch(a, 2*ending.MaxStoragePause)
+			got := a.withHangingDeliveries([]Status{{Service: LMTP, State: Failing, Err: cause}})
+			if got[0].Err != want {
+				t.Errorf("after %q, the cause is %q", cause, got[0].Err)
+			}
+		})
+	}
 }

@@ -7,6 +7,7 @@ package health
 
 import (
 	"errors"
+	"io"
 	"net"
 	"sync"
 	"time"
@@ -113,6 +114,13 @@ type Status struct {
 	SessionsAnswer bool
 	Accounts       []string // for which the service has failed, if connections work
 	Err            error    // the last failure
+}
+
+// NamesCause reports whether Err says more than that the server is silent or closes connections.
+func (s Status) NamesCause() bool {
+	_, ofNetwork := errors.AsType[net.Error](s.Err)
+	isClosed := errors.Is(s.Err, io.EOF) || errors.Is(s.Err, io.ErrUnexpectedEOF)
+	return s.Err != nil && s.Err != errDeliveriesHang && !ofNetwork && !isClosed
 }
 
 // A Monitor has the health of all servers that a node uses. The zero value is ready for use. Any

@@ -369,8 +369,7 @@ func TestFrozenWithoutCommands(t *testing.T) {
 				a.Connected(IMAP, ok)
 			}
 			if test.hangs {
-				a.SentMail("bob")
-				a.SetHangs(true)
+				a.SetJudgedByLMTP(true)
 			}
 			elapse(frozenAfter + time.Second)
 			for range minAttempts {

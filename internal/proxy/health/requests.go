@@ -2,7 +2,6 @@ package health
 
 import (
 	"math/rand/v2"
-	"slices"
 	"time"
 )
 
@@ -55,65 +54,4 @@ func (s *Server) HasLateRequests() bool {
 		}
 	}
 	return false
-}
-
-// A server that has stored a mail within storesWithin has a working storage, even if some requests are late.
-const storesWithin = time.Minute
-
-// HangsSince returns the beginning of the oldest late request if the server hangs, and otherwise the zero time.
-// It hangs if logins, commands or deliveries of two accounts are late, and it has lately stored no mail. One
-// account can be stuck for a reason of its own.
-func (s *Server) HangsSince() time.Time {
-	s.monitor.mu.Lock()
-	defer s.monitor.mu.Unlock()
-	now := time.Now()
-	if now.Sub(s.lastSuccess[Operation(LMTP)]) < storesWithin {
-		return time.Time{}
-	}
-	began, accounts := s.unansweredDeliveries(LateAfter)
-	for r := range s.requests {
-		if r.isLate() {
-			began = append(began, r.began)
-			accounts = append(accounts, r.account)
-		}
-	}
-	// A busy server always has some slow searches.
-	if now.Sub(s.lastSuccess[Operation(Commands)]) >= storesWithin {
-		for c := range s.sessions {
-			if waited := c.waited(now); waited >= LateAfter {
-				began = append(began, now.Add(-waited))
-				accounts = append(accounts, c.account())
-			}
-		}
-	}
-	hasTwoAccounts := slices.ContainsFunc(accounts, func(account string) bool { return account != accounts[0] })
-	if !hasTwoAccounts {
-		return time.Time{}
-	}
-	s.askForSuccesses() // the mail may go through another node
-	return slices.MinFunc(began, time.Time.Compare)
-}
-
-// SetHangs says whether the server hangs according to any node.
-func (s *Server) SetHangs(hangs bool) {
-	s.monitor.mu.Lock()
-	defer s.monitor.mu.Unlock()
-	if !hangs {
-		s.hangBegan = time.Time{}
-	} else if s.hangBegan.IsZero() {
-		s.hangBegan = time.Now()
-	}
-}
-
-// hangsWithLMTP reports whether a server hangs that is known to have an LMTP port. monitor.mu is held.
-func (s *Server) hangsWithLMTP() bool {
-	hasLMTP := s.served.has(LMTP) || len(s.unansweredMails) > 0 || len(s.peerDeliveries) > 0
-	return hasLMTP && !s.hangBegan.IsZero()
-}
-
-// greetsWhileHanging tells a hanging server from a frozen one. Waiting logins can take all its IMAP
-// processes, but its LMTP port still greets. monitor.mu is held.
-func (s *Server) greetsWhileHanging() bool {
-	lmtp := s.services[LMTP]
-	return s.hangsWithLMTP() && lmtp.attempts == 0 && !lmtp.checked.Before(s.hangBegan)
 }

@@ -46,10 +46,11 @@ type Server struct {
 	requests              map[*request]bool
 	lastTrial             time.Time // see AdmitDelivery
 	stall                 stall
-	hangBegan             time.Time // see SetHangs; zero without a hang
-	unansweredMails       map[*unansweredMail]bool
-	unansweredCommands    map[string]time.Time // when they were given up, by account
-	lastStorageError      time.Time            // see lastStorageAnswer
+	awaitedWork           map[*work]time.Time // mails and QUITs, with the time at which they were sent
+	abandonedWork         map[work]abandonment
+	finishedWork          lru.Map[work, time.Time] // the last successes, which end abandoned work on other nodes
+	lastStorageError      time.Time                // see lastStorageAnswer
+	judgedByLMTP          bool                     // see SetJudgedByLMTP
 	incidents             map[Incident]refusals
 	newInboxes            lru.Map[string, newInbox] // by account
 	portsExhausted        refusal
@@ -98,9 +99,8 @@ func newServer(m *Monitor, key serverKey) *Server {
 		limited:       refusals{},
 		crowded:       refusals{},
 		masterRefused: refusals{},
-
-		unansweredMails:    map[*unansweredMail]bool{},
-		unansweredCommands: map[string]time.Time{},
+		awaitedWork:   map[*work]time.Time{},
+		abandonedWork: map[work]abandonment{},
 	}
 	for _, name := range services {
 		s.services[name] = new(service)
@@ -229,6 +229,9 @@ func (s *Server) Served(name Service, account string, r Result) {
 		if name == IMAP {
 			s.noteCrowding(b)
 		}
+		if name == LMTP || name == Commands {
+			s.noteFinished(work{account: account, isMail: name == LMTP}, now)
+		}
 		*b = breaker{}
 		return
 	}
@@ -253,9 +256,10 @@ func (s *Server) Statuses(hasSessions bool) []Status {
 	defer s.monitor.mu.Unlock()
 	s.forgetRefusalsBefore(callouts.Passed)
 	now := time.Now()
+	greetsForLMTP := s.judgedByLMTP && s.services[LMTP].attempts < minAttempts
 	var list []Status
 	for _, name := range services {
-		sessionsWork := hasSessions && !s.seemsFrozen(now) || s.greetsWhileHanging()
+		sessionsWork := hasSessions && !s.seemsFrozen(now) || greetsForLMTP
 		if name == LMTP {
 			sessionsWork = now.Sub(s.lastAnswer(LMTP)) < frozenAfter
 		}
@@ -384,9 +388,9 @@ func (s *Server) ProbeDue(name Service) bool {
 		return true
 	case !svc.connecting.IsZero() && now.Sub(svc.connecting) >= slowAfter:
 		return true
-	case name == LMTP && s.hangsWithLMTP() && !s.greetsWhileHanging():
-		return true
-	case name == LMTP && (s.hangsWithLMTP() || s.isSilent(IMAP, now)): // see seemsFrozen
+	case name == LMTP && s.judgedByLMTP && s.services[IMAP].attempts > 0:
+		return now.Sub(svc.checked) >= retryEvery
+	case name == LMTP && s.isSilent(IMAP, now): // see seemsFrozen
 		return now.Sub(svc.checked) >= QuietAfter
 	case name != IMAP:
 		return false // these services are judged when they are used

@@ -18,6 +18,8 @@ type Session struct {
 	server *Server
 	began  time.Time
 	sent   atomic.Int64 // the last write without an answer, as a stamp of the server; 0: none
+	// overdue means that a command has passed its timeout, and that no data has followed.
+	overdue atomic.Bool
 
 	user atomic.Pointer[string] // nil before the login
 
@@ -64,7 +66,7 @@ func (c *Session) account() string {
 	return ""
 }
 
-// Sent reports that the server owes an answer.
+// Sent reports that the server must answer.
 func (c *Session) Sent() {
 	c.sent.Store(c.server.stamp())
 	c.server.Sent()
@@ -73,6 +75,7 @@ func (c *Session) Sent() {
 // Received reports data from the server.
 func (c *Session) Received() {
 	c.server.Heard()
+	c.overdue.Store(false)
 	sent := c.sent.Swap(0)
 	if sent != 0 {
 		c.server.Answered(c.account(), time.Since(c.server.timeOf(sent)))
@@ -86,18 +89,37 @@ func (c *Session) Close() {
 	defer s.monitor.mu.Unlock()
 	c.closed = true
 	delete(s.sessions, c)
-	waited := c.waited(time.Now())
-	if waited >= StuckAfter {
+	now := time.Now()
+	waited := c.waited(now)
+	isStuck := waited >= StuckAfter // a move waits for slightly less than LateAfter
+	if isStuck {
 		err := fmt.Errorf("a command was given up after %v without an answer", waited.Round(time.Second))
 		s.abandoned.add(c.account(), err, responseLife)
 	}
-	if waited >= LateAfter {
-		s.gaveUp(c.account())
+	if isStuck || c.overdue.Load() {
+		c.abandon(now)
 	}
 }
 
-// IdleFailed reports that IDLE has ended with an error. If the server has long owed an answer, also
-// to TCP's keep-alive probes, the changes of that time have not reached the clients.
+// TimedOut reports that a command has had no answer in time. The connection may be closed already, or
+// go on waiting.
+func (c *Session) TimedOut() {
+	c.server.monitor.mu.Lock()
+	defer c.server.monitor.mu.Unlock()
+	c.overdue.Store(true)
+	if c.closed {
+		c.abandon(time.Now())
+	}
+}
+
+// abandon records the unanswered command of a closed session. monitor.mu is held.
+func (c *Session) abandon(now time.Time) {
+	a := abandonment{sent: now.Add(-c.waited(now)), closed: now, timedOut: c.overdue.Load()}
+	c.server.abandon(work{account: c.account()}, a)
+}
+
+// IdleFailed reports that IDLE has ended with an error. If the server has long not answered, not even
+// TCP's keep-alive probes, the changes of that time have not reached the clients.
 func (c *Session) IdleFailed(err error) {
 	s := c.server
 	s.monitor.mu.Lock()
@@ -111,7 +133,7 @@ func (c *Session) IdleFailed(err error) {
 	}
 }
 
-// waited returns for how long the server has owed an answer.
+// waited returns for how long the session has waited for an answer.
 func (c *Session) waited(now time.Time) time.Duration {
 	sent := c.server.timeOf(c.sent.Load())
 	if sent.IsZero() {

@@ -111,6 +111,8 @@ type Answer struct {
 	// Operations has the time since the last success of each operation on the server.
 	Operations map[Operation]time.Duration `json:"operations,omitempty"`
 	Incidents  []IncidentReport            `json:"incidents,omitempty"`
+	// Finished has the node's last successes on the server for the accounts in the Question.
+	Finished []FinishedWork `json:"finished,omitempty"`
 }
 
 // A Failure is the last failure of an account on the node that answers.
@@ -157,8 +159,10 @@ func (m *Monitor) Questions(asked time.Time) (list []Question) {
 	return list
 }
 
-// failedAfter returns the accounts that have failed after a time. monitor.mu is held.
+// failedAfter returns the accounts that have failed after a time, or have abandoned work.
+// monitor.mu is held.
 func (s *Server) failedAfter(after time.Time) (accounts []string) {
+	accounts = s.abandonedAccounts()
 	for name, svc := range s.services {
 		b := &svc.breaker
 		accounts = append(accounts, b.accounts(after)...)
@@ -200,6 +204,7 @@ func (m *Monitor) Answer(q Question) Answer {
 		s.compareInbox(account, report.Validity, time.Now().Add(-report.Age))
 	}
 	s.learnDeliveries(q.Deliveries)
+	a.Finished = s.finishedWorkOf(q.Accounts)
 	a.Server = s.served
 	a.Incidents = s.incidentReports()
 	a.Operations = make(map[Operation]time.Duration)
@@ -240,6 +245,9 @@ func (m *Monitor) Learn(q Question, sent time.Time, a Answer) {
 	s.served |= a.Server
 	for op, age := range a.Operations {
 		s.noteSuccess(op, sent.Add(-age))
+	}
+	for _, f := range a.Finished {
+		s.endAbandoned(work{account: f.Account, isMail: f.IsMail}, sent.Add(-f.Age))
 	}
 	s.learnIncidents(a.Incidents, sent)
 	for name, svc := range s.services {

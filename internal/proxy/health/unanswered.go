@@ -1,124 +1,267 @@
 package health
 
 import (
-	"maps"
-	"slices"
 	"time"
 )
 
-// This file remembers the commands and mails that a pool's server has not answered. A server whose storage
-// hangs does that work when the storage returns, even if the connection has been closed.
+// This file follows the work that a pool's server has not answered: mails, IMAP commands after the
+// login, and POP3's QUIT. A server whose storage hangs does that work when the storage returns, even
+// if the connection has been closed. Logins and RCPT do not count, because they also wait for the
+// user database. Work is *abandoned* if its connection has ended without the answer.
 
-// An unansweredMail is a message that the server has got completely.
-type unansweredMail struct {
+const (
+	// hangsAfter is how long a server must have finished no work before unanswered work means a hang.
+	hangsAfter = time.Minute
+	// abandonedLife ends abandoned work if the server has answered anybody since. That answer alone
+	// shows little, because accounts may be on different volumes.
+	abandonedLife = time.Hour
+	// maxSharedWork limits the abandoned work in a Question, and the successes that are kept for
+	// the questions of other nodes. These ask each second.
+	maxSharedWork = 1000
+)
+
+// A work stands for the mails of an account, or for its commands.
+type work struct {
 	account string
-	late    time.Time // from then on it counts
+	isMail  bool
 }
 
-// SentMail reports that the server has got a whole message for an account. The caller calls finished when
-// the server has replied or closed the connection, but not if it gives up.
-func (s *Server) SentMail(account string) (finished func()) {
-	mail := &unansweredMail{account: account, late: time.Now().Add(hangingAfter)}
+// An abandonment describes abandoned work.
+type abandonment struct {
+	sent     time.Time // the earliest request
+	closed   time.Time // the latest connection
+	timedOut bool      // a command has had its full time
+}
+
+// SentMail reports that the server has got a whole mail for an account. The caller calls ended
+// when the server has replied or closed the connection, or when this node stops waiting.
+func (s *Server) SentMail(account string) (ended func(abandoned bool)) {
+	return s.await(work{account: account, isMail: true})
+}
+
+// SentQuit is like SentMail, for POP3's QUIT.
+func (s *Server) SentQuit(account string) (ended func(abandoned bool)) {
+	return s.await(work{account: account})
+}
+
+func (s *Server) await(w work) (ended func(abandoned bool)) {
+	sent := time.Now()
 	s.monitor.mu.Lock()
 	defer s.monitor.mu.Unlock()
-	if len(s.unansweredMails) < maxAccounts {
-		s.unansweredMails[mail] = true
-	}
-	return func() {
+	s.awaitedWork[&w] = sent
+	return func(abandoned bool) {
 		s.monitor.mu.Lock()
 		defer s.monitor.mu.Unlock()
-		delete(s.unansweredMails, mail)
+		delete(s.awaitedWork, &w)
+		now := time.Now()
+		isLate := now.Sub(sent) >= LateAfter
+		switch {
+		case abandoned && (w.isMail || isLate): // many POP3 clients do not wait for the answer
+			s.abandon(w, abandonment{sent: sent, closed: now, timedOut: true})
+		case !abandoned && !w.isMail: // Served gets the results of mails
+			s.noteFinished(w, now)
+		}
 	}
 }
 
-// GaveUp reports that the node no longer waits for the answer to an account's IMAP command.
-func (s *Server) GaveUp(account string) {
-	s.monitor.mu.Lock()
-	defer s.monitor.mu.Unlock()
-	s.gaveUp(account)
+// abandon records work whose answer cannot arrive any more. monitor.mu is held.
+func (s *Server) abandon(w work, a abandonment) {
+	earlier, known := s.abandonedWork[w]
+	hasRoom := known || len(s.abandonedWork) < maxAccounts
+	if !s.isPooled() || w.account == "" || !hasRoom {
+		return
+	}
+	if known {
+		a.sent = earliest(a.sent, earlier.sent)
+		a.timedOut = a.timedOut || earlier.timedOut
+	}
+	s.abandonedWork[w] = a
+	s.notify()
 }
 
-// gaveUp is GaveUp with monitor.mu held.
-func (s *Server) gaveUp(account string) {
-	isPooled := s.monitor.pinned[s.key] == s
-	if isPooled && account != "" && len(s.unansweredCommands) < maxAccounts {
-		s.unansweredCommands[account] = time.Now()
-		s.notify()
+// isPooled reports whether the server belongs to a pool. monitor.mu is held.
+func (s *Server) isPooled() bool { return s.monitor.pinned[s.key] == s }
+
+// noteFinished records a success through this node, also for the other nodes. monitor.mu is held.
+func (s *Server) noteFinished(w work, now time.Time) {
+	s.noteSuccess(w.operation(), now)
+	if s.isPooled() {
+		*s.finishedWork.Limited(w, maxSharedWork) = now
+		s.endAbandoned(w, now)
 	}
 }
 
-// Unanswered returns the sorted accounts for which the server may still do work. It reads all sessions.
-func (s *Server) Unanswered() []string {
+// operation returns the key of the work in Server.lastSuccess.
+func (w work) operation() Operation {
+	if w.isMail {
+		return Operation(LMTP)
+	}
+	return Operation(Commands)
+}
+
+// endAbandoned ends the work that an account has abandoned before a success. A command ends no
+// mail, because reading works in the grace period of NFS. monitor.mu is held.
+func (s *Server) endAbandoned(success work, at time.Time) {
+	commands := work{account: success.account}
+	for _, w := range [...]work{success, commands} {
+		a, found := s.abandonedWork[w]
+		if found && at.After(a.closed) {
+			delete(s.abandonedWork, w)
+			s.notify()
+		}
+	}
+}
+
+// Unanswered describes the work of this node that is late or abandoned.
+type Unanswered struct {
+	Accounts []string // in any order, perhaps repeated
+	// Stalled are the accounts among them that count for a hang. See Server.isStalledWork.
+	Stalled []string
+	// StalledSince is when the oldest work of these was sent.
+	StalledSince time.Time
+	// LastAnswer is when the server has last answered work of any account, as far as this node knows.
+	LastAnswer time.Time
+}
+
+// Unanswered returns the present state. It reads all sessions.
+func (s *Server) Unanswered() Unanswered {
 	s.monitor.mu.Lock()
 	defer s.monitor.mu.Unlock()
-	s.forgetOvertaken()
 	now := time.Now()
-	accounts := slices.Collect(maps.Keys(s.unansweredCommands))
-	for mail := range s.unansweredMails {
-		if !now.Before(mail.late) {
-			accounts = append(accounts, mail.account)
+	u := Unanswered{StalledSince: now, LastAnswer: s.lastStorageAnswer()}
+	add := func(w work, sent time.Time, isStalled bool) {
+		u.Accounts = append(u.Accounts, w.account)
+		if isStalled {
+			u.Stalled = append(u.Stalled, w.account)
+			u.StalledSince = earliest(u.StalledSince, sent)
 		}
 	}
-	sinceAnswer := now.Sub(s.lastStorageAnswer())
+
+	for w, a := range s.abandonedWork {
+		answeredSince := u.LastAnswer.After(a.closed)
+		if answeredSince && now.Sub(a.closed) >= abandonedLife {
+			delete(s.abandonedWork, w)
+			continue
+		}
+		add(w, a.sent, !answeredSince && s.isStalledWork(w, now))
+	}
+	for w, sent := range s.awaitedWork {
+		if now.Sub(sent) >= LateAfter {
+			add(*w, sent, s.isStalledWork(*w, now))
+		}
+	}
 	for c := range s.sessions {
-		lateFor := c.waited(now) - LateAfter
-		if lateFor >= 0 && lateFor <= sinceAnswer {
-			accounts = append(accounts, c.account())
+		waited := c.waited(now)
+		if waited >= LateAfter || c.overdue.Load() {
+			w := work{account: c.account()}
+			add(w, now.Add(-waited), s.isStalledWork(w, now))
 		}
 	}
-	if len(accounts) > 0 {
-		s.askForSuccesses() // the later request may go through another node
+	return u
+}
+
+// isStalledWork reports whether the server has lately finished no such work for anybody. As in
+// endAbandoned, only a stored mail counts for a mail. monitor.mu is held.
+func (s *Server) isStalledWork(w work, now time.Time) bool {
+	if w.isMail {
+		return now.Sub(s.lastSuccess[Operation(LMTP)]) >= hangsAfter
 	}
-	slices.Sort(accounts)
-	return slices.Compact(accounts)
+	return now.Sub(s.lastStorageAnswer()) >= hangsAfter
 }
 
-// HasUnanswered reports whether Unanswered has an account that has no session left.
-func (s *Server) HasUnanswered(account string) bool {
-	s.monitor.mu.Lock()
-	defer s.monitor.mu.Unlock()
-	if s.unansweredCommands[account].After(s.lastStorageAnswer()) {
-		return true
-	}
-	for mail := range s.unansweredMails {
-		if mail.account == account && !time.Now().Before(mail.late) && !s.isOvertaken(mail) {
-			return true
-		}
-	}
-	return false
-}
-
-// ForgetUnanswered is for a server that is unreachable or marked as down.
-func (s *Server) ForgetUnanswered() {
-	s.monitor.mu.Lock()
-	defer s.monitor.mu.Unlock()
-	clear(s.unansweredMails)
-	clear(s.unansweredCommands)
-}
-
-// forgetOvertaken removes the work after which the server has completed a later request. monitor.mu is held.
-func (s *Server) forgetOvertaken() {
-	maps.DeleteFunc(s.unansweredMails, func(mail *unansweredMail, _ bool) bool { return s.isOvertaken(mail) })
-	answered := s.lastStorageAnswer()
-	maps.DeleteFunc(s.unansweredCommands, func(_ string, gaveUp time.Time) bool { return answered.After(gaveUp) })
-}
-
-// isOvertaken reports whether the server has stored a later mail. Nothing else counts, because reading works
-// in the grace period of NFS. monitor.mu is held.
-func (s *Server) isOvertaken(mail *unansweredMail) bool {
-	return s.lastSuccess[Operation(LMTP)].After(mail.late)
-}
-
-// LastStorageAnswer returns when the server has last completed a request that needs its storage, even with an
-// error.
-func (s *Server) LastStorageAnswer() time.Time {
-	s.monitor.mu.Lock()
-	defer s.monitor.mu.Unlock()
-	return s.lastStorageAnswer()
-}
-
-// lastStorageAnswer is LastStorageAnswer with monitor.mu held.
+// lastStorageAnswer returns when the server has last completed a request that needs its storage,
+// even with an error. monitor.mu is held.
 func (s *Server) lastStorageAnswer() time.Time {
-	times := []time.Time{s.lastSuccess[Operation(LMTP)], s.lastSuccess[Operation(Commands)], s.lastStorageError}
-	return slices.MaxFunc(times, time.Time.Compare)
+	lastSuccess := latest(s.lastSuccess[Operation(LMTP)], s.lastSuccess[Operation(Commands)])
+	return latest(lastSuccess, s.lastStorageError)
+}
+
+func earliest(a, b time.Time) time.Time {
+	if b.Before(a) {
+		return b
+	}
+	return a
+}
+
+func latest(a, b time.Time) time.Time {
+	if b.After(a) {
+		return b
+	}
+	return a
+}
+
+// HasAbandoned reports whether an account has abandoned work.
+func (s *Server) HasAbandoned(account string) bool {
+	s.monitor.mu.Lock()
+	defer s.monitor.mu.Unlock()
+	_, commands := s.abandonedWork[work{account: account}]
+	_, mails := s.abandonedWork[work{account: account, isMail: true}]
+	return commands || mails
+}
+
+// ForgetAbandoned is for a server that is unreachable or marked as down.
+func (s *Server) ForgetAbandoned() {
+	s.monitor.mu.Lock()
+	defer s.monitor.mu.Unlock()
+	clear(s.abandonedWork)
+}
+
+// ForgetInterrupted ends the IMAP commands of an account that were abandoned before their timeout.
+func (s *Server) ForgetInterrupted(account string) {
+	s.monitor.mu.Lock()
+	defer s.monitor.mu.Unlock()
+	commands := work{account: account}
+	if !s.abandonedWork[commands].timedOut {
+		delete(s.abandonedWork, commands)
+	}
+}
+
+// FollowUnanswered is called regularly while any node has unanswered work at the server. The
+// success that ends it may go through another node.
+func (s *Server) FollowUnanswered() {
+	s.monitor.mu.Lock()
+	defer s.monitor.mu.Unlock()
+	s.askForSuccesses()
+}
+
+// SetJudgedByLMTP says whether a server whose IMAP port is silent counts as full, and not as
+// frozen, while its LMTP port greets. If its storage hangs, waiting logins can take all IMAP
+// processes.
+func (s *Server) SetJudgedByLMTP(judged bool) {
+	s.monitor.mu.Lock()
+	defer s.monitor.mu.Unlock()
+	s.judgedByLMTP = judged
+}
+
+// A FinishedWork is the last stored mail or successful command of an account, on the node that
+// answers a Question.
+type FinishedWork struct {
+	Account string        `json:"account"`
+	IsMail  bool          `json:"mail,omitempty"`
+	Age     time.Duration `json:"age"`
+}
+
+// abandonedAccounts returns the accounts for a Question. If they are too many, the order of the
+// map lets them take turns. monitor.mu is held.
+func (s *Server) abandonedAccounts() (accounts []string) {
+	for w := range s.abandonedWork {
+		if len(accounts) == maxSharedWork {
+			break
+		}
+		accounts = append(accounts, w.account)
+	}
+	return accounts
+}
+
+// finishedWorkOf returns Answer.Finished. monitor.mu is held.
+func (s *Server) finishedWorkOf(accounts []string) (list []FinishedWork) {
+	for _, account := range accounts {
+		for _, isMail := range [...]bool{false, true} {
+			at := s.finishedWork.Get(work{account: account, isMail: isMail})
+			if at != nil {
+				list = append(list, FinishedWork{Account: account, IsMail: isMail, Age: time.Since(*at)})
+			}
+		}
+	}
+	return list
 }

@@ -65,6 +65,7 @@ func (u *Unselect) ended(c *Conn) {
 
 // Logout sends LOGOUT (RFC 9051 §6.1.3), and closes the connection even if that fails.
 func (c *Conn) Logout(ctx context.Context) error {
+	c.socket.loggingOut = true
 	err := c.Do(ctx, &simple{line: "LOGOUT"})
 	if c.bye != nil {
 		err = nil // errors after BYE do not matter

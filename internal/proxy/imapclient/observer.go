@@ -19,8 +19,8 @@ type Observer interface {
 	// LoggedIn gets the result of Login. account is the name of the user whose mail is opened.
 	// agent is the user who acts for the account by SASL PLAIN, or empty.
 	LoggedIn(account, agent string, err error)
-	// Sent and Received are called after the login: when the server owes an answer, and when it has
-	// sent data.
+	// Sent and Received are called after the login: when the server must answer, and when it has
+	// sent data. Sent is not called for LOGOUT, which does no more than the end of the connection.
 	Sent()
 	Received()
 	// Completed gets the result of each command after the login, by a name such as "UID FETCH".

@@ -27,6 +27,7 @@ type socket struct {
 
 	observer    Observer // may be nil
 	established bool     // the observer has seen a successful login
+	loggingOut  bool     // the last command is LOGOUT; see Observer.Sent
 
 	mu      sync.Mutex
 	awaited awaited
@@ -161,7 +162,7 @@ func (s *socket) Write(p []byte) (int, error) {
 				return written, err
 			}
 		}
-		if s.established {
+		if s.established && !s.loggingOut {
 			s.observer.Sent()
 		}
 		n, err := s.writeInTime(p[written:min(written+writeChunk, len(p))])

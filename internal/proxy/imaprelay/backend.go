@@ -49,7 +49,8 @@ type Conn interface {
 	// CloseWrite tells the backend that no more input comes. It counts as a write, and needs an empty
 	// backlog.
 	CloseWrite() error
-	// Sent says that the backend owes an answer, and Received that it has sent data.
+	// Sent says that the backend must answer a command other than LOGOUT, and Received that it has
+	// sent data.
 	Sent()
 	Received()
 	// Completed gets the answer to each command.

@@ -189,6 +189,11 @@ func (m *Machine) AwaitsClient() bool {
 // LoggedOut reports whether the client has sent LOGOUT.
 func (m *Machine) LoggedOut() bool { return m.loggedOut }
 
+// AwaitsOnlyLogout reports whether LOGOUT is the only command in progress.
+func (m *Machine) AwaitsOnlyLogout() bool {
+	return len(m.pending) == 1 && m.pending[0].name == "LOGOUT"
+}
+
 // Selected returns the selected mailbox. Its name is empty if there is none.
 func (m *Machine) Selected() Mailbox {
 	if m.selected == nil {

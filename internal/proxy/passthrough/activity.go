@@ -17,6 +17,8 @@ type activity struct {
 	mu    sync.Mutex
 	flags ending.Activity // InTransaction, Uncommitted and Writing
 	name  []byte          // POP3: the first bytes of the client's current line
+
+	hasQuit bool // POP3: QUIT has been read. Only the goroutine that passes commands uses it.
 }
 
 // pop3NameLength is the length of DELE, RSET and QUIT.
@@ -36,6 +38,7 @@ func (a *activity) readPOP3(data []byte) {
 		case "RSET":
 			a.flags &^= ending.Uncommitted
 		case "QUIT":
+			a.hasQuit = true
 			if a.flags&ending.Uncommitted != 0 {
 				a.flags = ending.Writing // until the server closes the connection
 			}

@@ -123,3 +123,32 @@ func TestLastCommands(t *testing.T) {
 		})
 	}
 }
+
+// TestQuitIsReported: it is abandoned unless the server ends the session.
+func TestQuitIsReported(t *testing.T) {
+	t.Parallel()
+	for _, kicked := range []bool{false, true} {
+		sent := make(chan struct{})
+		ended := make(chan bool, 1)
+		report := withTarget(func(t *Target) {
+			t.SentQuit = func() func(bool) {
+				close(sent)
+				return func(abandoned bool) { ended <- abandoned }
+			}
+		})
+		f := newFake(t, "+OK\n", map[string]string{"CAPA": "-ERR\n", "USER": "+OK\n", "PASS": "+OK in\n", "DELE": "+OK\n"})
+		s, dial := start(t, POP3, f, report)
+		client := dial().logIn(POP3)
+		client.say("DELE 1", "+OK\n")
+		io.WriteString(client, "quit\r\n")
+		<-sent
+		if kicked {
+			s.End(func(*Session) bool { return true })
+		} else {
+			client.Close() // the fake then closes its side
+		}
+		if abandoned := <-ended; abandoned != kicked {
+			t.Errorf("kicked: %t, abandoned: %t", kicked, abandoned)
+		}
+	}
+}

@@ -49,6 +49,9 @@ type Target struct {
 	// Greeted gets the result of connecting and of reading the server's features, unless this node has
 	// ended the attempt.
 	Greeted func(error)
+	// SentQuit is called when the client sends POP3's QUIT, which changes the mailbox. ended is called
+	// before Done. QUIT is abandoned if the session ends before the server has closed the connection.
+	SentQuit func() (ended func(abandoned bool))
 	// Done is called at the end of a session.
 	Done func()
 }

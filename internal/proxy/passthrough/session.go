@@ -129,7 +129,8 @@ type link struct {
 
 	// pending is the command that waits for the first line of its answer, or nil.
 	pending      atomic.Pointer[clientstage.Pending]
-	serverClosed bool // see notingEnd; read after pass
+	serverClosed bool                 // see notingEnd; read after pass
+	quitEnded    func(abandoned bool) // see Target.SentQuit; read after pass
 
 	writing sync.Mutex // to the client
 }
@@ -147,6 +148,9 @@ func (l *link) toServer(b []byte) (int, error) {
 	}
 	if l.Service != Submission {
 		l.beginCommand(b)
+	}
+	if l.activity.hasQuit && l.quitEnded == nil && l.server.SentQuit != nil {
+		l.quitEnded = l.server.SentQuit()
 	}
 	l.received += int64(len(b))
 	l.server.SetWriteDeadline(now.Add(l.client.srv.o.WriteTimeout))
@@ -182,6 +186,9 @@ func (c *client) passData(welcomeErr error) (reason string, canRead bool) {
 	end := passEnd{"failure", welcomeErr}
 	if welcomeErr == nil {
 		end = l.pass()
+	}
+	if l.quitEnded != nil {
+		l.quitEnded(!l.serverClosed) // a server closes the connection after QUIT
 	}
 	l.endLastCommand()
 	c.server.close()
