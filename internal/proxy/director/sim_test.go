@@ -345,10 +345,12 @@ func (s *simulation) outlastAbandonedMail() {
 	if !s.hasUnansweredWork() {
 		return
 	}
+	// An hour of the usual traffic would make the simulation ten times slower.
 	for _, name := range simNodes {
-		s.stopClients[name]() // an hour of their traffic would take too long
+		s.stopClients[name]()
+		s.configure(name, func(c *Settings) { c.Lease = 30 * lease })
 	}
-	elapse(time.Hour + leasesPerLife*3*lease)
+	elapse(time.Hour + time.Minute)
 	if s.hasUnansweredWork() {
 		s.t.Error("a user is still held by unanswered work")
 	}
