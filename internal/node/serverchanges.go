@@ -209,11 +209,11 @@ func (s servers) checkChange(name string, o admin.ChangeServer) error {
 		return refuseServer("%q; allowed: up, draining, down", *o.State)
 	}
 	if o.UnlessLast && s.director.IsLast(name) {
-		text := name + " is the last server of its pool that is in use and answers: without it, no user of the pool can log in"
-		if pool, address, _ := strings.Cut(name, "/"); !s.director.Usable(pool, address) {
-			text = name + " is unreachable, and no other server of its pool can take its users"
+		return &mailbox.Error{
+			Kind: mailbox.InUse,
+			Op:   "change servers",
+			Text: name + " is the last server left: no other one can take its users, so without it no user of the pool can log in",
 		}
-		return &mailbox.Error{Kind: mailbox.InUse, Op: "change servers", Text: text}
 	}
 	return nil
 }
