@@ -28,7 +28,7 @@ type accountPage struct {
 	SourceVisible  bool   // Starling sees a new password in the user's login source
 }
 
-func (v *visit) account() error {
+func (v *request) account() error {
 	page := accountPage{
 		User:        v.user,
 		Programs:    v.programs(),
@@ -54,13 +54,13 @@ func (v *visit) account() error {
 }
 
 // refuseOnAccount shows the page again, with an error in one of its forms.
-func (v *visit) refuseOnAccount(form string, err error) error {
+func (v *request) refuseOnAccount(form string, err error) error {
 	v.refuseForm(form, err)
 	return v.account()
 }
 
 // changePassword gives users a new password. Then their logins to the console end.
-func (v *visit) changePassword() error {
+func (v *request) changePassword() error {
 	current, password := v.r.PostFormValue("current"), v.r.PostFormValue("new")
 	wrong := func(field, text string) error { return v.refuseOnAccount("password", invalid(field, text)) }
 	switch {
@@ -91,7 +91,7 @@ func (v *visit) changePassword() error {
 }
 
 // setPassword sets a user's password, and returns a note on what follows from that, or "".
-func (v *visit) setPassword(user, password string) (note string, err error) {
+func (v *request) setPassword(user, password string) (note string, err error) {
 	before, err := do(v, admin.ListAppPasswords{User: user})
 	if err == nil {
 		err = change(v, admin.SetPassword{User: user, Password: password})
@@ -116,7 +116,7 @@ type secretPage struct {
 // formPassword returns the password that a form generates, and its hash. Both are the same if the
 // browser sends the form twice, because it shows only the second answer. The query identifies the
 // form in this login.
-func (v *visit) formPassword() (query, password, hash string) {
+func (v *request) formPassword() (query, password, hash string) {
 	q := url.Values{}
 	for _, field := range []string{"form", "name", "protocol"} {
 		q.Set(field, v.r.FormValue(field))
@@ -126,7 +126,7 @@ func (v *visit) formPassword() (query, password, hash string) {
 	return query, password, hash
 }
 
-func (v *visit) addAppPassword() error {
+func (v *request) addAppPassword() error {
 	p := mailbox.AppPassword{Name: v.r.PostFormValue("name")}
 	if protocol := v.r.PostFormValue("protocol"); protocol != "" {
 		p.Protocols = []string{protocol}
@@ -154,7 +154,7 @@ func (v *visit) addAppPassword() error {
 	return nil
 }
 
-func (v *visit) revokeAppPassword(user string) (string, error) {
+func (v *request) revokeAppPassword(user string) (string, error) {
 	const done = "The app password is revoked."
 	return done, doneIfGone(change(v, admin.RevokeAppPassword{User: user, Name: v.field("name")}), done)
 }
@@ -174,12 +174,12 @@ func allowedProtocols(p mailbox.AppPassword) string {
 	return "only for sending"
 }
 
-func (v *visit) hasAppPassword(hash string) bool {
+func (v *request) hasAppPassword(hash string) bool {
 	return slices.ContainsFunc(v.user.AppPasswords, func(p mailbox.AppPassword) bool { return p.Hash == hash })
 }
 
 // appPassword shows the app password that a form has added in this login.
-func (v *visit) appPassword() error {
+func (v *request) appPassword() error {
 	_, password, hash := v.formPassword()
 	if !v.hasAppPassword(hash) {
 		return refuse(mailbox.NonExistent, "this app password can no longer be shown; you can revoke it and create a new one")

@@ -17,18 +17,18 @@ type action struct {
 	button   string
 	// subject returns the thing to be changed, in a few words. Nil: the name of the user.
 	// It is called again after the confirmation, so its error also prevents the change.
-	subject func(v *visit) (string, error)
+	subject func(v *request) (string, error)
 	// details returns sentences that precede the note. It is called only before the confirmation.
-	details func(v *visit) (string, error)
+	details func(v *request) (string, error)
 	// names returns the new names that the question lists. It is called after details.
-	names func(v *visit) []string
+	names func(v *request) []string
 	// run makes the change and describes the result. After an error, the text is not used.
-	run func(v *visit) (string, error)
+	run func(v *request) (string, error)
 	// show makes the change in place of run, and sends a page of its own.
-	show func(v *visit) error
+	show func(v *request) error
 	back string // the path of the page after run; empty: the page with the form
 	// form shows the page with the form again after an error. Nil: the form has nothing to correct.
-	form func(v *visit) error
+	form func(v *request) error
 }
 
 // actions maps the values of the form field "do" to actions.
@@ -37,10 +37,10 @@ var actions = map[string]action{
 		admin:    true,
 		command:  "kick",
 		question: "End the connection of %s?",
-		subject:  func(v *visit) (string, error) { return v.connectionSubject(v.field("user")) },
+		subject:  func(v *request) (string, error) { return v.connectionSubject(v.field("user")) },
 		button:   "End the connection",
 		note:     "The mail program may connect again immediately.",
-		run:      (*visit).endConnection,
+		run:      (*request).endConnection,
 	},
 	"end all": {
 		admin:    true,
@@ -49,7 +49,7 @@ var actions = map[string]action{
 		button:   "End all connections",
 		note: "This also ends the user's logins to this console. " +
 			"Mail programs may connect again immediately. To prevent this, lock the user.",
-		run: (*visit).endAllConnections,
+		run: (*request).endAllConnections,
 	},
 	"lock": {
 		admin:    true,
@@ -57,8 +57,8 @@ var actions = map[string]action{
 		question: "Lock %s?",
 		button:   "Lock the user",
 		note:     "The user's connections end, and the user cannot log in until you enable the user again. Mail is still delivered.",
-		subject:  (*visit).somebodyElse,
-		run:      (*visit).lockUser,
+		subject:  (*request).somebodyElse,
+		run:      (*request).lockUser,
 	},
 	"disable": {
 		admin:    true,
@@ -67,15 +67,15 @@ var actions = map[string]action{
 		button:   "Disable the user",
 		note: "All connections end, and the user cannot log in. " +
 			"New mail waits at the mail server that delivers it, until you enable the user again.",
-		subject: (*visit).somebodyElse,
-		run:     (*visit).disableUser,
+		subject: (*request).somebodyElse,
+		run:     (*request).disableUser,
 	},
 	"enable": {
 		admin:    true,
 		command:  "user enable",
 		question: "Enable %s?",
 		button:   "Enable the user",
-		run: func(v *visit) (string, error) {
+		run: func(v *request) (string, error) {
 			return "The user can log in again.", change(v, admin.SetDisabled{User: v.field("user"), Disabled: false})
 		},
 	},
@@ -85,32 +85,32 @@ var actions = map[string]action{
 		question: "Add %s?",
 		button:   "Add the user",
 		subject:  newUserSubject,
-		details:  (*visit).newUserDetails,
-		names:    func(v *visit) []string { return v.namesIn("aliases") },
-		form:     (*visit).users,
+		details:  (*request).newUserDetails,
+		names:    func(v *request) []string { return v.namesIn("aliases") },
+		form:     (*request).users,
 		note:     "The user gets a generated password, which the next page shows.",
-		show:     (*visit).addUser,
+		show:     (*request).addUser,
 	},
 	"remove user": {
 		admin:    true,
 		command:  "user remove",
 		question: "Remove %s with all mail?",
 		button:   "Remove the user",
-		subject:  (*visit).somebodyElse,
-		details:  (*visit).removalDetails,
+		subject:  (*request).somebodyElse,
+		details:  (*request).removalDetails,
 		back:     "/users",
 		note: "All connections end. " +
 			"The page “Users” can restore the user for the time in store.removed_retention, by default 7 days. " +
 			"Then the mail is deleted.",
-		run: (*visit).removeUser,
+		run: (*request).removeUser,
 	},
 	"restore user": {
 		admin:    true,
 		command:  "user restore",
 		question: "Restore %s with all mail?",
 		button:   "Restore the user",
-		details:  (*visit).restoreDetails,
-		run:      (*visit).restoreUser,
+		details:  (*request).restoreDetails,
+		run:      (*request).restoreUser,
 	},
 	"add alias": {
 		admin:    true,
@@ -118,31 +118,31 @@ var actions = map[string]action{
 		question: "Add %s?",
 		button:   "Add the alias",
 		subject:  newAliasSubject,
-		names:    func(v *visit) []string { return v.namesIn("alias") },
-		details:  (*visit).newAliasDetails,
-		form:     (*visit).userOfForm,
-		run:      (*visit).addAlias,
+		names:    func(v *request) []string { return v.namesIn("alias") },
+		details:  (*request).newAliasDetails,
+		form:     (*request).userOfForm,
+		run:      (*request).addAlias,
 	},
 	"remove alias": {
 		admin:    true,
 		command:  "user aliases",
 		question: "Remove the alias %s?",
 		button:   "Remove the alias",
-		subject:  func(v *visit) (string, error) { return v.field("alias") + " of " + v.field("user"), nil },
-		details:  (*visit).aliasRemovalDetails,
-		run:      (*visit).removeAlias,
+		subject:  func(v *request) (string, error) { return v.field("alias") + " of " + v.field("user"), nil },
+		details:  (*request).aliasRemovalDetails,
+		run:      (*request).removeAlias,
 	},
 	"set quota": {
 		admin:    true,
 		command:  "quota set",
 		question: "Set the quota of %s?",
 		button:   "Set the quota",
-		form:     (*visit).userOfForm,
-		subject: func(v *visit) (string, error) {
+		form:     (*request).userOfForm,
+		subject: func(v *request) (string, error) {
 			l, err := v.limits()
 			return v.field("user") + " to " + describe(l), err
 		},
-		run: func(v *visit) (string, error) {
+		run: func(v *request) (string, error) {
 			l, err := v.limits()
 			if err == nil {
 				err = change(v, admin.SetQuota{User: v.field("user"), Limits: &l})
@@ -155,14 +155,14 @@ var actions = map[string]action{
 		command:  "quota set",
 		question: "Give %s the default quota?",
 		button:   "Use the default quota",
-		subject: func(v *visit) (string, error) {
+		subject: func(v *request) (string, error) {
 			q, err := do(v, admin.GetQuota{User: v.field("user")})
 			if err == nil && q.Own {
 				err = v.checkQuotaAsSeen(q)
 			}
 			return v.field("user"), err
 		},
-		run: func(v *visit) (string, error) {
+		run: func(v *request) (string, error) {
 			return "The user has the default quota.", change(v, admin.SetQuota{User: v.field("user")})
 		},
 	},
@@ -172,8 +172,8 @@ var actions = map[string]action{
 		question: "Drain the backend %s?",
 		button:   "Drain",
 		subject:  serverSubject,
-		details:  func(v *visit) (string, error) { return v.withdrawalDetails("draining") },
-		show: func(v *visit) error {
+		details:  func(v *request) (string, error) { return v.withdrawalDetails("draining") },
+		show: func(v *request) error {
 			return v.withdrawServer("upstream drain", "draining", "The backend is being drained.")
 		},
 	},
@@ -183,8 +183,8 @@ var actions = map[string]action{
 		question: "Take the backend %s out of use?",
 		button:   "Take it out of use",
 		subject:  serverSubject,
-		details:  func(v *visit) (string, error) { return v.withdrawalDetails("down") },
-		show:     func(v *visit) error { return v.withdrawServer("upstream down", "down", "The backend is out of use.") },
+		details:  func(v *request) (string, error) { return v.withdrawalDetails("down") },
+		show:     func(v *request) error { return v.withdrawServer("upstream down", "down", "The backend is out of use.") },
 	},
 	"server up": {
 		admin:    true,
@@ -192,7 +192,7 @@ var actions = map[string]action{
 		question: "Use the backend %s again?",
 		button:   "Use it again",
 		subject:  serverSubject,
-		run: func(v *visit) (string, error) {
+		run: func(v *request) (string, error) {
 			return v.setServer("up", "The backend is in use.")
 		},
 	},
@@ -200,12 +200,12 @@ var actions = map[string]action{
 		admin:    true,
 		command:  "upstream move",
 		question: "Move %s?",
-		subject: func(v *visit) (string, error) {
+		subject: func(v *request) (string, error) {
 			return v.field("user") + " to " + cmp.Or(v.field("server"), "the backend that Starling chooses"), nil
 		},
 		button: "Move the user",
 		note:   "The mail programs of the user reconnect automatically.",
-		run: func(v *visit) (string, error) {
+		run: func(v *request) (string, error) {
 			d, err := do(v, admin.MoveToServer{User: v.field("user"), To: v.field("server")})
 			return cmp.Or(d.Warning, "The user is moved") + "." + unreached(d), err
 		},
@@ -216,7 +216,7 @@ var actions = map[string]action{
 		question: "Send %s again?",
 		button:   "Send again",
 		subject:  deadSubject,
-		run: func(v *visit) (string, error) {
+		run: func(v *request) (string, error) {
 			n, err := v.changeDead(admin.EventsRedeliver)
 			return "The server sends " + plural(n, "event") + " again.", err
 		},
@@ -228,7 +228,7 @@ var actions = map[string]action{
 		button:   "Delete",
 		subject:  deadSubject,
 		note:     "The receiver will never get the deleted events.",
-		run: func(v *visit) (string, error) {
+		run: func(v *request) (string, error) {
 			n, err := v.changeDead(admin.EventsDelete)
 			return "Deleted: " + plural(n, "event") + ".", err
 		},
@@ -238,9 +238,9 @@ var actions = map[string]action{
 		command:  "events resume",
 		question: "Resume %s?",
 		button:   "Resume",
-		subject:  func(v *visit) (string, error) { return v.field("group") + v.eventPlace(), nil },
+		subject:  func(v *request) (string, error) { return v.field("group") + v.eventPlace(), nil },
 		note:     "The receiver then gets its queued events.",
-		run: func(v *visit) (string, error) {
+		run: func(v *request) (string, error) {
 			_, err := v.changeEvents(admin.EventsResume)
 			return "Resumed: " + v.field("group") + v.eventPlace() + ".", err
 		},
@@ -249,11 +249,11 @@ var actions = map[string]action{
 	"end mine": {
 		command:  "kick",
 		question: "Disconnect the device of %s?",
-		subject:  func(v *visit) (string, error) { return v.connectionSubject(v.user.Name) },
+		subject:  func(v *request) (string, error) { return v.connectionSubject(v.user.Name) },
 		button:   "Disconnect",
 		note: "Its mail program connects again if it still has a valid password. " +
 			"For a lost device, revoke its app password or change your password.",
-		run: (*visit).endConnection,
+		run: (*request).endConnection,
 	},
 	"end all mine": {
 		command:  "kick",
@@ -261,7 +261,7 @@ var actions = map[string]action{
 		button:   "Disconnect all",
 		note: "This also logs you out of this page in other browsers. " +
 			"Mail programs connect again if they still have a valid password.",
-		run: func(v *visit) (string, error) {
+		run: func(v *request) (string, error) {
 			// Not admin.Disconnect, which would end this login too.
 			ended, err := v.o.Admin.Clients.Disconnect(v.r.Context(), admin.Selection{User: v.user.Name})
 			return endedText(ended), errors.Join(err, v.logins.endOthers(v.r.Context(), v.login))
@@ -272,8 +272,8 @@ var actions = map[string]action{
 		question: "Revoke the app password %s?",
 		button:   "Revoke",
 		note:     "The device that uses it is disconnected and cannot log in any more.",
-		subject:  func(v *visit) (string, error) { return "“" + v.field("name") + "”", nil },
-		run:      func(v *visit) (string, error) { return v.revokeAppPassword(v.user.Name) },
+		subject:  func(v *request) (string, error) { return "“" + v.field("name") + "”", nil },
+		run:      func(v *request) (string, error) { return v.revokeAppPassword(v.user.Name) },
 	},
 	"revoke for user": {
 		admin:    true,
@@ -281,39 +281,39 @@ var actions = map[string]action{
 		question: "Revoke the app password %s?",
 		button:   "Revoke",
 		note:     "The device that uses it is disconnected and cannot log in any more.",
-		subject: func(v *visit) (string, error) {
+		subject: func(v *request) (string, error) {
 			u, err := v.findUser(v.r, v.field("user"))
 			return "“" + v.field("name") + "” of " + u.Name, err
 		},
-		run: func(v *visit) (string, error) { return v.revokeAppPassword(v.field("user")) },
+		run: func(v *request) (string, error) { return v.revokeAppPassword(v.field("user")) },
 	},
 	"add device": {
 		command:  "user device add",
 		question: "Send notifications of your mail to %s?",
 		button:   "Send notices",
-		subject:  func(v *visit) (string, error) { return v.newDevice().Server, nil },
-		form:     (*visit).account,
-		run:      (*visit).addDevice,
+		subject:  func(v *request) (string, error) { return v.newDevice().Server, nil },
+		form:     (*request).account,
+		run:      (*request).addDevice,
 	},
 	"test device": {
 		command:  "user device test",
 		question: "Send a test to %s?",
 		subject:  deviceSubject,
 		button:   "Send a test",
-		run: func(v *visit) (string, error) {
+		run: func(v *request) (string, error) {
 			return "The test is sent.", change(v, admin.TestDevice{User: v.user.Name, ID: v.field("id")})
 		},
 	},
 	"remove device": {
 		command:  "user device remove",
 		question: "Stop notifications on %s?",
-		subject: func(v *visit) (string, error) {
+		subject: func(v *request) (string, error) {
 			name, err := deviceSubject(v)
 			return name, doneIfGone(err, "The device is removed.")
 		},
 		button: "Stop notifications",
 		note:   "Apple Mail adds itself again while its password is valid.",
-		run: func(v *visit) (string, error) {
+		run: func(v *request) (string, error) {
 			return "The device is removed.", change(v, admin.RemoveDevice{User: v.user.Name, ID: v.field("id")})
 		},
 	},
@@ -323,7 +323,7 @@ var actions = map[string]action{
 		button:   "Show them",
 		subject:  offerSubject,
 		note:     "You see them in your mail programs below “Other Users”.",
-		run: func(v *visit) (string, error) {
+		run: func(v *request) (string, error) {
 			return "You now see the mailboxes.", v.answerOffer(true)
 		},
 	},
@@ -333,7 +333,7 @@ var actions = map[string]action{
 		button:   "Hide them",
 		subject:  offerSubject,
 		note:     "This also hides mailboxes that this user shares with you later. The other user is not told.",
-		run: func(v *visit) (string, error) {
+		run: func(v *request) (string, error) {
 			return "The mailboxes are hidden.", v.answerOffer(false)
 		},
 	},
@@ -344,13 +344,13 @@ var actions = map[string]action{
 		button:   "Generate a new password",
 		note: "The old password becomes invalid and all connections that use it end. " +
 			"So do the app passwords that the user has made in the console. The next page shows the new password.",
-		details: (*visit).notePassword,
-		show:    (*visit).newPassword,
+		details: (*request).notePassword,
+		show:    (*request).newPassword,
 	},
 }
 
-func offerSubject(v *visit) (string, error) { return v.field("owner"), nil }
+func offerSubject(v *request) (string, error) { return v.field("owner"), nil }
 
-func (v *visit) answerOffer(accept bool) error {
+func (v *request) answerOffer(accept bool) error {
 	return change(v, admin.AnswerOffer{User: v.user.Name, OfferAnswer: admin.OfferAnswer{Owner: v.field("owner"), Accept: accept}})
 }

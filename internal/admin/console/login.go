@@ -114,7 +114,7 @@ func (s *Server) logIn(w http.ResponseWriter, r *http.Request) {
 	s.o.Log.Info().Str("remote", c.address.String()).Str("user", u.Name).Msg("console login")
 	path := "/" + strings.TrimLeft(form.Path, `/\`) // never another server
 	if sent, err := url.ParseQuery(form.Sent); err == nil && form.Sent != "" {
-		v := s.visit(w, r, c, n)
+		v := s.newRequest(w, r, c, n)
 		if err := v.offer(http.StatusOK, path, sent); err != nil {
 			v.explain(err)
 		}

@@ -25,9 +25,7 @@ type request struct {
 	refused refusedForm // likewise
 }
 
-type visit = request
-
-func (s *Server) visit(w http.ResponseWriter, r *http.Request, c client, n login) *request {
+func (s *Server) newRequest(w http.ResponseWriter, r *http.Request, c client, n login) *request {
 	return &request{
 		Server: s,
 		login:  n,
@@ -47,7 +45,7 @@ func (s *Server) page(serve func(*request) error) http.Handler {
 	return http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 		c := s.clientOf(r)
 		n, found, err := s.findLogin(r, c)
-		v := s.visit(w, r, c, n)
+		v := s.newRequest(w, r, c, n)
 		switch {
 		case err != nil:
 		case !found:

@@ -53,7 +53,7 @@ func (row serverRow) Obstacle() string {
 	return ""
 }
 
-func (v *visit) servers() error {
+func (v *request) servers() error {
 	page := serversPage{Search: v.query("user")}
 	var summary status.Summary
 	var lookupErr error
@@ -89,7 +89,7 @@ func (v *visit) servers() error {
 }
 
 // serverOf returns the server of a user, or an error that tells why there is none.
-func (v *visit) serverOf(user string) (*admin.UserServer, error) {
+func (v *request) serverOf(user string) (*admin.UserServer, error) {
 	found, err := do(v, admin.ServerOf{User: user})
 	switch {
 	case errors.Is(err, director.ErrNoServer):
@@ -157,7 +157,7 @@ func (p serversPage) MoveObstacle() string {
 	return ""
 }
 
-func serverSubject(v *visit) (string, error) {
+func serverSubject(v *request) (string, error) {
 	if v.field("server") == "" {
 		return "", refuse(mailbox.Cannot, "no backend was selected")
 	}
@@ -165,7 +165,7 @@ func serverSubject(v *visit) (string, error) {
 }
 
 // setServer changes the state of a server, and returns a notice that begins with done.
-func (v *visit) setServer(state, done string) (string, error) {
+func (v *request) setServer(state, done string) (string, error) {
 	if state == "draining" {
 		if err := v.checkDrainWait(); err != nil {
 			return "", err
@@ -179,7 +179,7 @@ func (v *visit) setServer(state, done string) (string, error) {
 }
 
 // checkDrainWait refuses a drain that would keep the browser waiting.
-func (v *visit) checkDrainWait() error {
+func (v *request) checkDrainWait() error {
 	delay, err := do(v, admin.GetDrainWait{Server: v.field("server")})
 	if err != nil || delay.Seconds == 0 {
 		return err
@@ -199,7 +199,7 @@ func unreached(d admin.Decided) string {
 
 // withdrawalDetails describes the effect of giving the server in the form a state. If no other server can
 // take its users, it adds the field "last" to the question, without which the change is refused.
-func (v *visit) withdrawalDetails(state string) (string, error) {
+func (v *request) withdrawalDetails(state string) (string, error) {
 	if state == "draining" {
 		if err := v.checkDrainWait(); err != nil {
 			return "", err
@@ -250,7 +250,7 @@ func withdrawalEffect(server admin.UpstreamServer, state string) string {
 }
 
 // withdrawServer drains the server in the form, or takes it down.
-func (v *visit) withdrawServer(command, state, done string) error {
+func (v *request) withdrawServer(command, state, done string) error {
 	isLast := v.field("last") != ""
 	if isLast {
 		done += " The users of its pool cannot log in until you put a backend into use again."

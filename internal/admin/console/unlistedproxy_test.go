@@ -41,7 +41,7 @@ func TestAdministrationFromEveryAddress(t *testing.T) {
 		r.Header.Set(c.header, c.value)
 		var n login
 		n.user.Admin = true
-		if got := s.visit(nil, r, s.clientOf(r), n).admin; got != c.want {
+		if got := s.newRequest(nil, r, s.clientOf(r), n).admin; got != c.want {
 			t.Errorf("%+v: got %t", c, got)
 		}
 	}

@@ -44,6 +44,12 @@ func TestDrainWait(t *testing.T) {
 			s.configure("n1", func(c *Settings) { c.Pools[0].Servers = []string{"b"} })
 			s.configure("n1", func(c *Settings) { c.Pools[0].Servers = testServers })
 		}, true},
+		"an earlier drain of the same server": {func(s *expirySite) {
+			s.decide(Moved+expiringUser, "pool/b")
+			s.visit(0, "b")
+			s.decide(State+"pool/b", Draining)
+			s.decide(State+"pool/b", "")
+		}, false},
 		"a single move": {func(s *expirySite) {
 			s.decide(Moved+expiringUser, "pool/b")
 			s.visit(0, "b")
