@@ -40,7 +40,7 @@ The grant goes to the server, whose configuration sets the provider: the user's 
 login = "oauth". Clients then log in with passwords from "imapd user app-password add".
 
 With --token-file the grant goes to a file for "imapd watch" and "imapd import". This needs no
-configuration: flags specify the provider and your application there. See docs/guides/oauth.md.`,
+configuration: flags specify the provider and your application there. See docs/guides/watch.md#token-files.`,
 		Example: `  imapd oauth login alice@example.org
   imapd oauth login sales@example.org --delegate alice@example.org
   imapd oauth login alice@example.org --token-file alice.json --tenant example.org --client-id ID

@@ -23,7 +23,7 @@ type Watch struct {
 	// The password with which Starling logs in to these accounts.
 	Password string `toml:"password" secret:"yes"`
 	// A file with an OAuth 2.0 token, or with the credentials to obtain tokens. See
-	// docs/guides/oauth.md#get-a-token-file-for-watch-and-import.
+	// docs/guides/watch.md#token-files.
 	TokenFile string `toml:"token_file" path:"yes"`
 }
 
