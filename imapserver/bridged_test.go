@@ -2,10 +2,13 @@ package imapserver_test
 
 import (
 	"context"
+	"slices"
+	"strings"
 	"testing"
 	"time"
 
 	"github.com/starling-mail/starling/imapserver"
+	"github.com/starling-mail/starling/internal/auth"
 	"github.com/starling-mail/starling/mailbox"
 )
 
@@ -46,4 +49,27 @@ func TestBridgedLoginEnds(t *testing.T) {
 	laptop.ok("NOOP")
 	h.change(mailbox.UserChange{Disabled: new(true)})
 	laptop.ended("* BYE [CONTACTADMIN] ")
+}
+
+// TestReadOnlyClient: its SELECT, FETCH, STORE and CLOSE leave no trace.
+func TestReadOnlyClient(t *testing.T) {
+	h := newHost(t, imapserver.DefaultSettings())
+	h.deliver(2, 100)
+	login := h.shaped()
+	writer := login(func(*mailbox.User) {})
+	reader := login(func(u *mailbox.User) {
+		u.AppPassword = &mailbox.AppPassword{Protocols: []string{auth.ProtocolIMAPRead}}
+	})
+	writer.ok("APPEND INBOX (\\Deleted) {8+}\r\nA: b\r\n\r\n")
+	const status = "STATUS INBOX (MESSAGES RECENT UNSEEN)"
+	before := writer.ok(status)
+	for _, command := range []string{"SELECT INBOX", "FETCH 1 BODY[]", `STORE 2 +FLAGS (\Seen)`, "CLOSE"} {
+		reader.ok(command)
+	}
+	if _, tagged := reader.do("CREATE Work"); !strings.Contains(tagged, "NO [NOPERM]") {
+		t.Errorf("CREATE: %s", tagged)
+	}
+	if after := writer.ok(status); !slices.Equal(after, before) {
+		t.Errorf("got %q, want %q", after, before)
+	}
 }

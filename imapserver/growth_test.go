@@ -1,0 +1,118 @@
+package imapserver_test
+
+import (
+	"context"
+	"strings"
+	"sync/atomic"
+	"testing"
+	"testing/synctest"
+	"time"
+
+	"github.com/rs/zerolog"
+
+	"github.com/starling-mail/starling/eventbus"
+	"github.com/starling-mail/starling/imapserver"
+	"github.com/starling-mail/starling/internal/mailstore"
+	"github.com/starling-mail/starling/internal/mailstore/memory"
+	"github.com/starling-mail/starling/internal/mailstore/sharing"
+	"github.com/starling-mail/starling/internal/testsupport/imaptest"
+	"github.com/starling-mail/starling/internal/tracker"
+	"github.com/starling-mail/starling/mailbox"
+)
+
+// An accountReadCounter counts the calls whose time grows with the size of an account.
+type accountReadCounter struct {
+	mailstore.Store
+	reads atomic.Int32
+}
+
+func (s *accountReadCounter) List(ctx context.Context, account mailbox.AccountID) ([]mailstore.Info, error) {
+	s.reads.Add(1)
+	return s.Store.List(ctx, account)
+}
+
+func (s *accountReadCounter) ACLOf(ctx context.Context, accounts []mailbox.AccountID) (mailbox.ACL, error) {
+	s.reads.Add(1)
+	return s.Store.ACLOf(ctx, accounts)
+}
+
+// TestCommandsForEachFolder: commands that clients repeat for every folder do not read the whole account.
+func TestCommandsForEachFolder(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		store, connect := startCountingServer(t)
+		alice, bob, listener := connect("alice"), connect("bob"), connect("alice")
+		run := func(c *imaptest.Conn, command string) string {
+			c.Send("a " + command + "\r\n")
+			time.Sleep(time.Second) // fake time: frequent notifications are delayed
+			return c.Received()
+		}
+		run(listener, "NOTIFY SET (personal (MessageNew MessageExpunge MailboxName SubscriptionChange))")
+		store.reads.Store(0)
+		for _, step := range []struct {
+			client                  *imaptest.Conn
+			command, want, notified string
+		}{
+			{alice, "CREATE A/B", "a OK", `(\HasNoChildren) "/" "A/B"`},
+			{alice, "CREATE A/B/C", "a OK", `(\HasChildren) "/" "A/B"`},
+			{alice, "SUBSCRIBE A/B", "a OK", `\Subscribed) "/" "A/B"`},
+			{alice, "SETACL A/B bob lr", "a OK", ""},
+			{bob, `LIST "" "Other Users/alice/A/B"`, `(\HasNoChildren) "/" "Other Users/alice/A/B"`, ""},
+			{alice, "SETACL A/B/C bob lr", "a OK", ""},
+			{bob, `LIST "" "Other Users/alice/A/B"`, `(\HasChildren) "/" "Other Users/alice/A/B"`, ""},
+			{bob, `LIST "" "Other Users/alice/A/B/%"`, `"Other Users/alice/A/B/C"`, ""},
+			{alice, "DELETE A/B/C", "a OK", `(\HasNoChildren \Subscribed) "/" "A/B"`},
+		} {
+			if got := run(step.client, step.command); !strings.Contains(got, step.want) {
+				t.Errorf("%s: %q", step.command, got)
+			}
+			if got := listener.Received(); !strings.Contains(got, step.notified) {
+				t.Errorf("%s: the listener got %q", step.command, got)
+			}
+			if n := store.reads.Swap(0); n > 0 {
+				t.Errorf("%s: the whole account was read %d times", step.command, n)
+			}
+		}
+	})
+}
+
+// startCountingServer starts a server with the users alice and bob. connect logs one of them in.
+func startCountingServer(t *testing.T) (store *accountReadCounter, connect func(user string) *imaptest.Conn) {
+	must := func(err error) {
+		if err != nil {
+			t.Fatal(err)
+		}
+	}
+	bus := eventbus.New(eventbus.Options{Log: zerolog.Nop()})
+	store = new(accountReadCounter)
+	watcher := sharing.Watch(store, zerolog.Nop())
+	store.Store = memory.New(memory.Options{}).Open(memory.Node{Publish: func(events []mailbox.Event) {
+		watcher.OnEvents(events)
+		bus.Publish(events)
+	}})
+	for _, name := range []string{"alice", "bob"} {
+		_, err := store.AddUser(t.Context(), mailbox.User{Name: name}, nil)
+		must(err)
+	}
+	trackers := tracker.New(tracker.Options{Store: store, Bus: bus, Log: zerolog.Nop(), Budget: 1 << 20})
+	server, err := imapserver.New(imapserver.Options{
+		Store: store, Trackers: trackers, Sharing: watcher,
+		Auth: fakeAuth{store: store}, Settings: imapserver.DefaultSettings(), Log: zerolog.Nop(),
+	})
+	must(err)
+	ln := imaptest.NewListener()
+	go server.Serve(context.Background(), ln, imapserver.ListenerOptions{PlaintextAuth: imapserver.PlaintextAlways})
+	t.Cleanup(func() {
+		must(server.Shutdown(context.Background()))
+		watcher.Close()
+		trackers.Close()
+		must(bus.Close(context.Background()))
+		must(store.Close())
+	})
+	return store, func(user string) *imaptest.Conn {
+		c := ln.Connect()
+		c.Send("a LOGIN " + user + " secret\r\n")
+		synctest.Wait()
+		c.Received()
+		return c
+	}
+}
