@@ -55,8 +55,9 @@ users = ["ada"]
 		if err != nil {
 			t.Fatal(err)
 		}
-		defer n.upstreams.Watch(box.ID)()
-		d, err := n.store.Traits(u.Account, u.Credential).Backend.Receive(ctx, strings.NewReader("Subject: x\r\n\r\n"), 100)
+		backend := n.store.Traits(u.Account, u.Credential).Backend
+		defer n.upstreams.Watch(backend.TrackedID(box.ID))()
+		d, err := backend.Receive(ctx, strings.NewReader("Subject: x\r\n\r\n"), 100)
 		if err != nil {
 			t.Fatal(err)
 		}

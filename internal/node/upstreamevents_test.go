@@ -72,9 +72,10 @@ func TestUpstreamEvents(t *testing.T) {
 			t.Fatal(err)
 		}
 		inbox = box.ID
-		defer n.upstreams.Watch(inbox)()
+		backend := n.store.Traits(u.Account, u.Credential).Backend
+		defer n.upstreams.Watch(backend.TrackedID(inbox))()
 		await(source, l, false) // the first Change only reports the current state of the mailbox
-		d, err := n.store.Traits(u.Account, u.Credential).Backend.Receive(ctx, strings.NewReader("Subject: x\r\n\r\n"), 100)
+		d, err := backend.Receive(ctx, strings.NewReader("Subject: x\r\n\r\n"), 100)
 		if err != nil {
 			t.Fatal(err)
 		}

@@ -145,7 +145,7 @@ func TestOrder(t *testing.T) {
 		if made := len(store.users) > 1; made != c.made {
 			t.Errorf("%+v: accounts %q", c, store.names())
 		}
-		if strings.Contains(log.String(), c.password) || strings.Contains(log.String(), "does not work") != errors.Is(c.errA, down) && c.user != "not-a-ben" {
+		if strings.Contains(log.String(), c.password) || strings.Contains(log.String(), "login source failed") != errors.Is(c.errA, down) && c.user != "not-a-ben" {
 			t.Errorf("%+v: %s", c, log.String())
 		}
 	}
@@ -184,7 +184,7 @@ func TestOwnName(t *testing.T) {
 		if err != nil && len(store.users) > 2 {
 			t.Errorf("%s: accounts %q", given, store.names())
 		}
-		if faulty := strings.Contains(log.String(), "has a faulty entry"); faulty != (want == errors.ErrUnsupported) || strings.Contains(log.String(), "does not work") {
+		if faulty := strings.Contains(log.String(), "has a faulty entry"); faulty != (want == errors.ErrUnsupported) || strings.Contains(log.String(), "login source failed") {
 			t.Errorf("%s: %s", given, log.String())
 		}
 	}
