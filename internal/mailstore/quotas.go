@@ -37,6 +37,7 @@ type Quotas interface {
 	RemoveSharedQuota(ctx context.Context, name string) error
 
 	// AllQuotas returns the results of Quota, without Kept, and the shared quotas that apply to the
-	// account, sorted by name. It sends only one request to a database.
+	// account, sorted by name. It counts the account's mailboxes only if their number has a limit,
+	// because clients ask for the quotas of each mailbox.
 	AllQuotas(ctx context.Context, account mailbox.AccountID) (own mailbox.Quota, shared []mailbox.SharedQuota, err error)
 }

@@ -87,7 +87,10 @@ func (s *Store) Quota(ctx context.Context, id mailbox.AccountID) (q mailbox.Quot
 // AllQuotas implements mailstore.Quotas.
 func (s *Store) AllQuotas(ctx context.Context, id mailbox.AccountID) (own mailbox.Quota, shared []mailbox.SharedQuota, err error) {
 	if own, err = s.Quota(ctx, id); err == nil {
-		shared, err = s.SharedQuotasOf(ctx, id)
+		shared, err = s.sharedQuotasOf(ctx, id)
+	}
+	if own.Limits.Mailboxes <= 0 {
+		own.Usage.Mailboxes = 0
 	}
 	return own, shared, err
 }

@@ -93,9 +93,9 @@ func (s *Store) SharedQuotaList(ctx context.Context) (list []mailbox.SharedQuota
 	return list, err
 }
 
-// SharedQuotasOf returns the shared quotas of an account, as AllQuotas does.
-func (s *Store) SharedQuotasOf(ctx context.Context, id mailbox.AccountID) (list []mailbox.SharedQuota, err error) {
-	err = s.readAccount(ctx, "SharedQuotasOf", id, func(w *World, a *account) error {
+// sharedQuotasOf returns the shared quotas of an account, sorted by name.
+func (s *Store) sharedQuotasOf(ctx context.Context, id mailbox.AccountID) (list []mailbox.SharedQuota, err error) {
+	err = s.readAccount(ctx, "AllQuotas", id, func(w *World, a *account) error {
 		for _, name := range w.sharedBy(a) {
 			list = append(list, w.sharedQuota(name))
 		}

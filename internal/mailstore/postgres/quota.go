@@ -259,17 +259,21 @@ const mailboxCount = `SELECT count(*) FROM mailboxes WHERE account = (SELECT acc
 
 // Quota implements mailstore.Quotas.
 func (s *Store) Quota(ctx context.Context, id mailbox.AccountID) (mailbox.Quota, error) {
-	return s.quotaAnd(ctx, id, nil)
+	var mailboxes int64
+	q, err := s.quotaAnd(ctx, id, stmt{SQL: mailboxCount, Args: []any{id[:]}, Scan: records.Into(&mailboxes)})
+	q.Usage.Mailboxes = mailboxes
+	return q, err
 }
 
-// quotaAnd returns the quota of an account. In the same round trip, it runs further statements.
-func (s *Store) quotaAnd(ctx context.Context, id mailbox.AccountID, further []stmt) (mailbox.Quota, error) {
+// quotaAnd returns the quota of an account, without the number of mailboxes. In the same round trip, it
+// runs a further statement.
+func (s *Store) quotaAnd(ctx context.Context, id mailbox.AccountID, further stmt) (mailbox.Quota, error) {
 	const op = "read quota"
 	var a account
-	if err := s.read(ctx, op, append([]stmt{
+	if err := s.read(ctx, op, []stmt{
 		{SQL: accountQuery + `WHERE id = $1`, Args: []any{id[:]}, Scan: a.scan},
-		{SQL: mailboxCount, Args: []any{id[:]}, Scan: records.Into(&a.used.Mailboxes)},
-	}, further...)); err != nil {
+		further,
+	}); err != nil {
 		return mailbox.Quota{}, err
 	}
 	if !a.found {

@@ -113,18 +113,15 @@ func (s *Store) SharedQuotaList(ctx context.Context) (list []mailbox.SharedQuota
 	return list, err
 }
 
-// SharedQuotasOf returns the shared quotas of an account, as AllQuotas does.
-func (s *Store) SharedQuotasOf(ctx context.Context, account mailbox.AccountID) (list []mailbox.SharedQuota, err error) {
-	_, list, err = s.AllQuotas(ctx, account)
-	return list, err
-}
-
 // AllQuotas implements mailstore.Quotas.
 func (s *Store) AllQuotas(
 	ctx context.Context, account mailbox.AccountID,
 ) (own mailbox.Quota, shared []mailbox.SharedQuota, err error) {
 	const query = sharedQuery + `WHERE q.name = ANY(SELECT unnest(quotas) FROM accounts WHERE id = $1) ORDER BY q.name`
-	own, err = s.quotaAnd(ctx, account, []stmt{{SQL: query, Args: []any{account[:]}, Scan: scanShared(&shared)}})
+	own, err = s.quotaAnd(ctx, account, stmt{SQL: query, Args: []any{account[:]}, Scan: scanShared(&shared)})
+	if err == nil && own.Limits.Mailboxes > 0 {
+		err = s.rows(ctx, "read quota", mailboxCount, records.Into(&own.Usage.Mailboxes), account[:])
+	}
 	return own, shared, err
 }
 

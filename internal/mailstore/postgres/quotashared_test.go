@@ -39,7 +39,7 @@ func TestSharedQuotaNodes(t *testing.T) {
 		trash[i] = info.ID
 	}
 	usage := func() int64 {
-		list, err := nodes[1].SharedQuotasOf(ctx, accounts[0])
+		_, list, err := nodes[1].AllQuotas(ctx, accounts[0])
 		if err != nil || len(list) != 1 {
 			t.Error(list, err)
 			return 0

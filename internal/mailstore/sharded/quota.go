@@ -23,35 +23,28 @@ func (s *Store) SharedQuotaList(ctx context.Context) (list []mailbox.SharedQuota
 	return list, err
 }
 
-// SharedQuotasOf returns the shared quotas of an account, as AllQuotas does.
-func (s *Store) SharedQuotasOf(ctx context.Context, account mailbox.AccountID) (list []mailbox.SharedQuota, err error) {
-	var names []string
-	if err := s.on(ctx, "read quota", account, func(store *postgres.Store) error {
-		own, err := store.SharedQuotasOf(ctx, account)
-		names = nil // on may call this function again
-		for _, q := range own {
-			names = append(names, q.Name)
-		}
-		return err
-	}); err != nil || len(names) == 0 {
-		return nil, err
-	}
-	err = s.each("read quota", func(store *postgres.Store) error {
-		part, err := store.SharedQuotasNamed(ctx, names)
-		list = addShared(list, part)
-		return err
-	})
-	return list, err
-}
-
 // AllQuotas implements mailstore.Quotas.
 func (s *Store) AllQuotas(
 	ctx context.Context, account mailbox.AccountID,
 ) (own mailbox.Quota, shared []mailbox.SharedQuota, err error) {
-	own, err = s.Quota(ctx, account)
-	if err == nil {
-		shared, err = s.SharedQuotasOf(ctx, account)
+	const op = "read quota"
+	var onOwnShard []mailbox.SharedQuota
+	err = s.on(ctx, op, account, func(store *postgres.Store) (err error) {
+		own, onOwnShard, err = store.AllQuotas(ctx, account)
+		return err
+	})
+	if err != nil || len(onOwnShard) == 0 {
+		return own, nil, err
 	}
+	var names []string
+	for _, q := range onOwnShard {
+		names = append(names, q.Name)
+	}
+	err = s.each(op, func(store *postgres.Store) error {
+		part, err := store.SharedQuotasNamed(ctx, names)
+		shared = addShared(shared, part)
+		return err
+	})
 	return own, shared, err
 }
 

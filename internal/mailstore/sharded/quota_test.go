@@ -51,7 +51,7 @@ func TestSharedQuotaMoves(t *testing.T) {
 			t.Errorf("account %d: a byte beyond the limit: %v", i, err)
 		}
 	}
-	q, err := s.SharedQuotasOf(ctx, accounts[0])
+	_, q, err := s.AllQuotas(ctx, accounts[0])
 	if err != nil || len(q) != 1 || q[0].Usage.Storage != limit || q[0].Accounts != 3 {
 		t.Errorf("%+v, %v", q, err)
 	}

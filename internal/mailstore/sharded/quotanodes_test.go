@@ -62,7 +62,7 @@ func TestSharedQuotaNodes(t *testing.T) {
 	}
 	writers.Wait()
 	for i, s := range nodes {
-		q, err := s.SharedQuotasOf(t.Context(), accounts[0])
+		_, q, err := s.AllQuotas(t.Context(), accounts[0])
 		if err != nil || len(q) != 1 || q[0].Accounts != int64(len(accounts)) {
 			t.Fatalf("%+v, %v", q, err)
 		}

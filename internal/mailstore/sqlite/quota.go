@@ -202,9 +202,15 @@ func (t *tx) AddMailbox(op string, a records.Account, have int) error {
 }
 
 // Quota implements mailstore.Quotas.
-func (s *Store) Quota(ctx context.Context, account mailbox.AccountID) (mailbox.Quota, error) {
-	own, _, err := s.AllQuotas(ctx, account)
-	return own, err
+func (s *Store) Quota(ctx context.Context, account mailbox.AccountID) (q mailbox.Quota, err error) {
+	const op = "read quota"
+	err = s.read(ctx, op, func(c *sqlite3.Conn) (err error) {
+		if q, err = s.accountQuota(c, op, account); err != nil {
+			return err
+		}
+		return countMailboxes(c, &q)
+	})
+	return q, err
 }
 
 // SetQuota implements records.Tx.

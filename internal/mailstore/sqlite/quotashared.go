@@ -79,8 +79,10 @@ func (s *Store) AllQuotas(ctx context.Context, account mailbox.AccountID) (own m
 		if own, err = s.accountQuota(c, op, account); err != nil {
 			return err
 		}
-		if err := countMailboxes(c, &own); err != nil {
-			return err
+		if own.Limits.Mailboxes > 0 {
+			if err := countMailboxes(c, &own); err != nil {
+				return err
+			}
 		}
 		acct, err := accountNumber(c, op, account)
 		if err != nil {

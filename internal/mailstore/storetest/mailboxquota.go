@@ -14,6 +14,9 @@ func testMailboxQuota(f *fixture) {
 		q, err := f.store.Quota(f.ctx, a)
 		f.must(err)
 		f.equal("mailboxes", q.Usage.Mailboxes, want)
+		q, _, err = f.store.AllQuotas(f.ctx, a)
+		f.must(err)
+		f.equal("mailboxes among all quotas", q.Usage.Mailboxes, want)
 	}
 	refused := func(name string) {
 		f.Helper()

@@ -132,6 +132,7 @@ func testSharedQuota(f *fixture) {
 	alone, err := f.store.Quota(f.ctx, alice)
 	f.must(err)
 	alone.Kept = mailbox.QuotaUsage{}
+	alone.Usage.Mailboxes = 0 // they have no limit
 	f.equal("all quotas of one account", fmt.Sprint(own, shared), fmt.Sprint(alone, list))
 	f.must(f.try(inbox, 97))
 	f.kind(f.try(inbox, 1), mailbox.OverQuota)
