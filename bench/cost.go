@@ -34,6 +34,7 @@ func proxyCost(imapd string) []scene {
 			{"mail_cpu_ms", "a device reads a new message: CPU time, ms", "mail_cpu_ms"},
 			{"mail_wakeups", "the same: thread wake-ups", "mail_wakeups"},
 			{"command_cpu_us", "a command on a saturated machine: CPU time, µs", "command_cpu_us"},
+			{"paused_cpu_us", "a command after a pause: CPU time, µs", "paused_cpu_us"},
 			{"login_cpu_ms", "handshake, login, SELECT and IDLE: CPU time, ms", "login_cpu_ms"},
 		},
 	}

@@ -10,6 +10,7 @@ const margin = 1.1
 var comparisonRows = []struct{ table, name, label string }{
 	{"cost", "login_cpu_ms", "CPU time for a login, ms"},
 	{"cost", "mail_cpu_ms", "CPU time for a device that reads a new message, ms"},
+	{"cost", "paused_cpu_us", "CPU time for a command after a pause, µs"},
 	{"cost", "idle_cpu_ms", "CPU time for 2,000 idle clients, ms a second"},
 	{"cost", "idle_kib", "memory for an idle client, KiB"},
 	{"distance", "pipestore_ms", "100 pipelined flag changes, backend 40 ms away, ms"},

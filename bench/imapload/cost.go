@@ -19,6 +19,8 @@ const (
 	listedHeader = "(BODY.PEEK[HEADER.FIELDS (From Subject Date)])"
 	// aftermath is the time for the work of a proxy that follows its last answer.
 	aftermath = 200 * time.Millisecond
+	// pausedCommands is the number of commands that each device sends with pauses between them.
+	pausedCommands = 2
 )
 
 // A costRun has the devices of runCost. Each has one connection.
@@ -29,7 +31,8 @@ type costRun struct {
 	report  report
 }
 
-// runCost measures a proxy's CPU time and thread wake-ups for a login, a new message, and a command.
+// runCost measures a proxy's CPU time and thread wake-ups for a login, a new message, and a command
+// without and with a pause before it.
 func runCost(o *options) (report, error) {
 	if o.behind == "" || o.rate == 0 {
 		return nil, errors.New("-behind and -rate are required")
@@ -48,7 +51,12 @@ func runCost(o *options) (report, error) {
 	for _, phase := range []struct {
 		name string
 		work func() (operations int, err error)
-	}{{"login", r.logIn}, {"mail", r.readMail}, {"command", r.saturate}} {
+	}{
+		{"login", r.logIn},
+		{"mail", r.readMail},
+		{"command", r.saturate},
+		{"paused", r.fetchWithPauses},
+	} {
 		time.Sleep(o.settle)
 		before := proc.MeasureThreads(o.roots)
 		operations, err := phase.work()
@@ -173,4 +181,17 @@ func (r *costRun) saturate() (int, error) {
 		return err
 	})
 	return int(commands.Load()), err
+}
+
+// fetchWithPauses lets the devices fetch a header in turn, as people do: outside IDLE, and after a pause.
+func (r *costRun) fetchWithPauses() (int, error) {
+	for range pausedCommands {
+		err := r.paced(len(r.devices), func(i int) error {
+			return r.devices[i].conn.cmd("FETCH 1 "+listedHeader, nil)
+		})
+		if err != nil {
+			return 0, err
+		}
+	}
+	return pausedCommands * len(r.devices), nil
 }
