@@ -22,10 +22,9 @@ const inAccount = ` WHERE account = (SELECT account FROM accounts WHERE id = $1)
 // ListName implements mailstore.Mail. The names below "a" are between "a/" and "a0".
 func (s *Store) ListName(ctx context.Context, account mailbox.AccountID, name string) ([]mailstore.Info, error) {
 	const firstBelow = inAccount + ` AND name > $2 || '/' AND name < $2 || '0' ORDER BY name LIMIT 1`
-	const boxes = boxQuery + `WHERE a.id = $1
-		AND m.name = ANY(ARRAY[$2::text, (SELECT name FROM mailboxes` + firstBelow + `)]) ORDER BY m.name`
-	const subscriptions = `SELECT name FROM subscriptions` + inAccount + `
-		AND name = ANY(ARRAY[$2::text, (SELECT name FROM subscriptions` + firstBelow + `)])`
+	const subscriptions = `(SELECT name FROM subscriptions` + inAccount + ` AND name = $2)
+		UNION ALL (SELECT name FROM subscriptions` + firstBelow + `)`
+	boxes := boxesNamed(`SELECT $2::text AS name UNION ALL (SELECT name FROM mailboxes` + firstBelow + `)`)
 	return s.list(ctx, account, boxes, subscriptions, name)
 }
 
@@ -41,8 +40,15 @@ func (s *Store) ListLevel(ctx context.Context, account mailbox.AccountID, parent
 	level := func(table string) string {
 		return records.LevelQuery(table, "(SELECT account FROM accounts WHERE id = $1)", "$2::text", "strpos")
 	}
-	boxes := boxQuery + `WHERE a.id = $1 AND m.name = ANY(ARRAY(` + level("mailboxes") + `)) ORDER BY m.name`
-	return s.list(ctx, account, boxes, level("subscriptions"), records.LevelPrefix(parent))
+	return s.list(ctx, account, boxesNamed(level("mailboxes")), level("subscriptions"), records.LevelPrefix(parent))
+}
+
+// boxesNamed returns a query for those mailboxes of the account $1 whose names the query names
+// selects. LIMIT makes the planner look up each name. With a join or ANY, it can choose to read all
+// mailboxes of the account, because most accounts have few.
+func boxesNamed(names string) string {
+	return `SELECT box.* FROM (` + names + `) wanted,
+		LATERAL (` + boxQuery + `WHERE a.id = $1 AND m.name = wanted.name LIMIT 1) box ORDER BY box.name`
 }
 
 // list joins the results of two queries. Their arguments are the ID of the account, and more.
