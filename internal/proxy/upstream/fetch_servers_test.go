@@ -9,6 +9,7 @@ import (
 	"io"
 	"io/fs"
 	"math/rand/v2"
+	"mime"
 	"net"
 	"os"
 	"path/filepath"
@@ -182,11 +183,15 @@ func (w *rawClient) exact(s *testStore, box mailbox.ID, n int, what string) {
 	if len(got) != n || len(want) != n {
 		s.Fatalf("%s: the fetcher returned %d messages and the server %d, want %d", what, len(got), len(want), n)
 	}
+	normalize := oneSpelling
+	if strings.HasSuffix(s.Name(), "/courier") && strings.Contains(what, "ENVELOPE") {
+		normalize = func(text string) string { return withoutEncodedWords(oneSpelling(text)) }
+	}
 	for i, message := range got {
-		told := oneSpelling(emptyBody.ReplaceAllString(want[i], "$1 {0}\r\n"))
+		told := normalize(emptyBody.ReplaceAllString(want[i], "$1 {0}\r\n"))
 		rest := len(told) - len("\r\n")
 		for _, item := range message {
-			item = oneSpelling(otherNames.Replace(item))
+			item = normalize(otherNames.Replace(item))
 			if rest -= len(item) + 1; !strings.Contains(told, item) {
 				s.Errorf("%s of message %d: %.300q is not in\n%.2000q", what, i+1, item, told)
 			}
@@ -195,6 +200,25 @@ func (w *rawClient) exact(s *testStore, box mailbox.ID, n int, what string) {
 			s.Errorf("%s of message %d: %d octets are missing", what, i+1, rest)
 		}
 	}
+}
+
+// encodedWords matches adjacent encoded words (RFC 2047).
+var encodedWords = regexp.MustCompile(`=\?[\w-]+\?[bBqQ]\?[^? ]*\?=( =\?[\w-]+\?[bBqQ]\?[^? ]*\?=)*`)
+
+// withoutEncodedWords is for envelopes at Courier. It sends them to the node in UTF-8, and the node
+// encodes them in another way than Courier does for other clients, which is sometimes twice.
+func withoutEncodedWords(text string) string {
+	decode := func(words string) string {
+		decoded, err := new(mime.WordDecoder).DecodeHeader(words)
+		if err != nil {
+			return words
+		}
+		return decoded
+	}
+	for range 2 {
+		text = encodedWords.ReplaceAllStringFunc(text, decode)
+	}
+	return strings.ReplaceAll(text, `\`, "") // an encoded word needs no quoting
 }
 
 // TestFetcherIsExact checks that each octet of fetched items is the same as in the server's answer to
