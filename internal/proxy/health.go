@@ -335,7 +335,7 @@ func (p *Proxy) observeTarget(r *Route, l Login, t *passthrough.Target) (loggedI
 	loginEnded := func(error) {}
 	t.Dial = observeDial(server, service, t.Dial)
 	if service == health.POP3 && r.hold != nil {
-		t.SentQuit = func() func(bool) { return server.SentQuit(account) }
+		t.SentQuit = func(waitingSince func() time.Time) func(bool) { return server.SentQuit(account, waitingSince) }
 	}
 	t.Greeted = func(err error) {
 		greeted = err == nil

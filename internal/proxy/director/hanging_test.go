@@ -63,7 +63,8 @@ func TestNoFailoverToHangingServer(t *testing.T) {
 		}, false},
 		"a QUIT and a command on another node": {func(nodes []*Director) {
 			b := nodes[1].healthOf("b")
-			b.SentQuit("bob")
+			sent := time.Now()
+			b.SentQuit("bob", func() time.Time { return sent })
 			session := b.NewSession()
 			session.LoggedIn("eve")
 			session.Sent()

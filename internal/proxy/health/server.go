@@ -46,7 +46,7 @@ type Server struct {
 	requests              map[*request]bool
 	lastTrial             time.Time // see AdmitDelivery
 	stall                 stall
-	awaitedWork           map[*work]time.Time // mails and QUITs, with the time at which they were sent
+	awaitedWork           map[*work]func() time.Time // mails and QUITs, and since when each is awaited
 	abandonedWork         map[work]abandonment
 	finishedWork          lru.Map[work, time.Time] // the last successes, which end abandoned work on other nodes
 	lastStorageError      time.Time                // see lastStorageAnswer
@@ -99,7 +99,7 @@ func newServer(m *Monitor, key serverKey) *Server {
 		limited:       refusals{},
 		crowded:       refusals{},
 		masterRefused: refusals{},
-		awaitedWork:   map[*work]time.Time{},
+		awaitedWork:   map[*work]func() time.Time{},
 		abandonedWork: map[work]abandonment{},
 	}
 	for _, name := range services {

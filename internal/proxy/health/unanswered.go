@@ -36,23 +36,25 @@ type abandonment struct {
 // SentMail reports that the server has got a whole mail for an account. The caller calls ended
 // when the server has replied or closed the connection, or when this node stops waiting.
 func (s *Server) SentMail(account string) (ended func(abandoned bool)) {
-	return s.await(work{account: account, isMail: true})
-}
-
-// SentQuit is like SentMail, for POP3's QUIT.
-func (s *Server) SentQuit(account string) (ended func(abandoned bool)) {
-	return s.await(work{account: account})
-}
-
-func (s *Server) await(w work) (ended func(abandoned bool)) {
 	sent := time.Now()
+	return s.await(work{account: account, isMail: true}, func() time.Time { return sent })
+}
+
+// SentQuit is like SentMail, for POP3's QUIT. It may be pipelined behind a long download, so
+// waitingSince returns the time since which the caller has been waiting for data of the server.
+func (s *Server) SentQuit(account string, waitingSince func() time.Time) (ended func(abandoned bool)) {
+	return s.await(work{account: account}, waitingSince)
+}
+
+func (s *Server) await(w work, waitingSince func() time.Time) (ended func(abandoned bool)) {
 	s.monitor.mu.Lock()
 	defer s.monitor.mu.Unlock()
-	s.awaitedWork[&w] = sent
+	s.awaitedWork[&w] = waitingSince
 	return func(abandoned bool) {
 		s.monitor.mu.Lock()
 		defer s.monitor.mu.Unlock()
 		delete(s.awaitedWork, &w)
+		sent := waitingSince()
 		now := time.Now()
 		isLate := now.Sub(sent) >= LateAfter
 		switch {
@@ -145,7 +147,8 @@ func (s *Server) Unanswered() Unanswered {
 		}
 		add(w, a.sent, !answeredSince && s.isStalledWork(w, now))
 	}
-	for w, sent := range s.awaitedWork {
+	for w, waitingSince := range s.awaitedWork {
+		sent := waitingSince()
 		if now.Sub(sent) >= LateAfter {
 			add(*w, sent, s.isStalledWork(*w, now))
 		}

@@ -21,13 +21,17 @@ func TestUnanswered(t *testing.T) {
 		time.Sleep(wait)
 		return ended
 	}
+	sentQuit := func(a *Server) func(string) func(bool) {
+		sent := time.Now()
+		return func(account string) func(bool) { return a.SentQuit(account, func() time.Time { return sent }) }
+	}
 	works := map[string]func(*Server){
 		"a running mail":       func(a *Server) { await(a.SentMail, LateAfter) },
 		"a running command":    func(a *Server) { send(a, LateAfter) },
-		"a running QUIT":       func(a *Server) { await(a.SentQuit, LateAfter) },
+		"a running QUIT":       func(a *Server) { await(sentQuit(a), LateAfter) },
 		"an abandoned mail":    func(a *Server) { await(a.SentMail, 0)(true) },
 		"an abandoned command": func(a *Server) { send(a, 2*LateAfter).Close() },
-		"an abandoned QUIT":    func(a *Server) { await(a.SentQuit, LateAfter)(true) },
+		"an abandoned QUIT":    func(a *Server) { await(sentQuit(a), LateAfter)(true) },
 		"a timeout": func(a *Server) {
 			c := send(a, time.Second)
 			c.Close()
@@ -39,13 +43,14 @@ func TestUnanswered(t *testing.T) {
 			c.Received()
 			c.Close()
 		},
-		"an answered QUIT":    func(a *Server) { await(a.SentQuit, time.Minute)(false) },
-		"an answered mail":    func(a *Server) { await(a.SentMail, time.Minute)(false) },
-		"an answered command": func(a *Server) { send(a, time.Minute).Received() },
-		"a quick end":         func(a *Server) { send(a, time.Second).Close() },
-		"a quick QUIT":        func(a *Server) { await(a.SentQuit, time.Second)(true) },
-		"a login":             func(a *Server) { a.Waiting(IMAP, "ada", false) },
-		"a recipient":         func(a *Server) { a.Waiting(LMTP, "ada", false) },
+		"an answered QUIT":         func(a *Server) { await(sentQuit(a), time.Minute)(false) },
+		"an answered mail":         func(a *Server) { await(a.SentMail, time.Minute)(false) },
+		"an answered command":      func(a *Server) { send(a, time.Minute).Received() },
+		"a quick end":              func(a *Server) { send(a, time.Second).Close() },
+		"a quick QUIT":             func(a *Server) { await(sentQuit(a), time.Second)(true) },
+		"a QUIT behind a download": func(a *Server) { a.SentQuit("ada", time.Now) },
+		"a login":                  func(a *Server) { a.Waiting(IMAP, "ada", false) },
+		"a recipient":              func(a *Server) { a.Waiting(LMTP, "ada", false) },
 	}
 	const running = "a running mail, a running command, a running QUIT"
 	const mail = running + ", an abandoned mail"
@@ -101,7 +106,8 @@ func TestStalledWork(t *testing.T) {
 	} {
 		synctest.Test(t, func(t *testing.T) {
 			a := new(Monitor).Pin("pool", "a")
-			ended := a.await(work{account: "ada", isMail: tt.isMail})
+			sent := time.Now()
+			ended := a.await(work{account: "ada", isMail: tt.isMail}, func() time.Time { return sent })
 			if tt.abandoned {
 				ended(true)
 			}

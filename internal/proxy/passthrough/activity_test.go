@@ -2,6 +2,7 @@ package passthrough
 
 import (
 	"io"
+	"math"
 	"slices"
 	"testing"
 	"testing/synctest"
@@ -124,31 +125,57 @@ func TestLastCommands(t *testing.T) {
 	}
 }
 
-// TestQuitIsReported: it is abandoned unless the server ends the session.
+// TestQuitIsReported: it is abandoned unless the server ends the session of its own accord. The
+// fake, like Dovecot with TLS, closes a connection when its input ends.
 func TestQuitIsReported(t *testing.T) {
 	t.Parallel()
-	for _, kicked := range []bool{false, true} {
+	for name, tt := range map[string]struct {
+		command   string
+		end       func(*passthroughTest, *dialogue)
+		abandoned bool
+	}{
+		"the server closes": {"quit crash", func(*passthroughTest, *dialogue) {}, false},
+		"a kick":            {"quit", func(s *passthroughTest, _ *dialogue) { s.End(func(*Session) bool { return true }) }, true},
+		"the client closes": {"quit", func(_ *passthroughTest, client *dialogue) { client.Close() }, true},
+	} {
 		sent := make(chan struct{})
 		ended := make(chan bool, 1)
 		report := withTarget(func(t *Target) {
-			t.SentQuit = func() func(bool) {
+			t.SentQuit = func(func() time.Time) func(bool) {
 				close(sent)
 				return func(abandoned bool) { ended <- abandoned }
 			}
 		})
 		f := newFake(t, "+OK\n", map[string]string{"CAPA": "-ERR\n", "USER": "+OK\n", "PASS": "+OK in\n", "DELE": "+OK\n"})
-		s, dial := start(t, POP3, f, report)
+		s, dial := start(t, POP3, f, report, func(o *Options) { o.WriteTimeout = time.Second })
 		client := dial().logIn(POP3)
 		client.say("DELE 1", "+OK\n")
-		io.WriteString(client, "quit\r\n")
+		io.WriteString(client, tt.command+"\r\n")
 		<-sent
-		if kicked {
-			s.End(func(*Session) bool { return true })
-		} else {
-			client.Close() // the fake then closes its side
-		}
-		if abandoned := <-ended; abandoned != kicked {
-			t.Errorf("kicked: %t, abandoned: %t", kicked, abandoned)
+		tt.end(s, client)
+		if abandoned := <-ended; abandoned != tt.abandoned {
+			t.Errorf("%s: abandoned: %t", name, abandoned)
 		}
 	}
+}
+
+// TestQuitWaitsOnlyForTheServer: the time for which replies wait for a slow client does not count.
+func TestQuitWaitsOnlyForTheServer(t *testing.T) {
+	t.Parallel()
+	synctest.Test(t, func(t *testing.T) {
+		var l link
+		sent := time.Now()
+		time.Sleep(time.Minute)
+		for passed, want := range map[int64]time.Time{
+			0:                                 sent,
+			sent.Add(-time.Second).UnixNano(): sent,
+			sent.Add(time.Second).UnixNano():  sent.Add(time.Second),
+			math.MaxInt64:                     time.Now(),
+		} {
+			l.passedReply.Store(passed)
+			if got := l.waitingSince(sent); !got.Equal(want) {
+				t.Errorf("last reply at %d: got %v, want %v", passed, got, want)
+			}
+		}
+	})
 }

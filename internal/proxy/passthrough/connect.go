@@ -8,6 +8,7 @@ import (
 	"net"
 	"net/netip"
 	"strings"
+	"time"
 
 	"github.com/starling-mail/starling/internal/auth"
 	"github.com/starling-mail/starling/internal/frontend/ending"
@@ -51,7 +52,8 @@ type Target struct {
 	Greeted func(error)
 	// SentQuit is called when the client sends POP3's QUIT, which changes the mailbox. ended is called
 	// before Done. QUIT is abandoned if the session ends before the server has closed the connection.
-	SentQuit func() (ended func(abandoned bool))
+	// waitingSince returns the time since which the session has been waiting for data of the server.
+	SentQuit func(waitingSince func() time.Time) (ended func(abandoned bool))
 	// Done is called at the end of a session.
 	Done func()
 }

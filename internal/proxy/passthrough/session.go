@@ -6,6 +6,7 @@ import (
 	"context"
 	"crypto/tls"
 	"io"
+	"math"
 	"net"
 	"net/netip"
 	"sync"
@@ -132,6 +133,9 @@ type link struct {
 	pending      atomic.Pointer[clientstage.Pending]
 	serverClosed bool                 // see notingEnd; read after pass
 	quitEnded    func(abandoned bool) // see Target.SentQuit; read after pass
+	// passedReply is when the last data of the server had been written to the client, in Unix
+	// nanoseconds. It is math.MaxInt64 during a write, which waits for the client.
+	passedReply atomic.Int64
 
 	writing sync.Mutex // to the client
 }
@@ -151,11 +155,21 @@ func (l *link) toServer(b []byte) (int, error) {
 		l.beginCommand(b)
 	}
 	if l.activity.hasQuit && l.quitEnded == nil && l.server.SentQuit != nil {
-		l.quitEnded = l.server.SentQuit()
+		l.quitEnded = l.server.SentQuit(func() time.Time { return l.waitingSince(now) })
 	}
 	l.received += int64(len(b))
 	l.server.SetWriteDeadline(now.Add(l.client.srv.o.WriteTimeout))
 	return l.server.Write(b)
+}
+
+// waitingSince returns the time since which a command that was sent at this time has been waiting
+// for the server.
+func (l *link) waitingSince(sent time.Time) time.Time {
+	passed := time.Unix(0, min(l.passedReply.Load(), time.Now().UnixNano()))
+	if passed.After(sent) {
+		return passed
+	}
+	return sent
 }
 
 func (l *link) toClient(b []byte) (int, error) {
@@ -169,7 +183,9 @@ func (l *link) toClient(b []byte) (int, error) {
 	l.answered.Store(0)
 	l.noteAnswer()
 	defer l.noteAnswer()
+	l.passedReply.Store(math.MaxInt64)
 	n, err := l.client.Write(b)
+	l.passedReply.Store(time.Now().UnixNano())
 	l.sent += int64(n)
 	if bytes.HasSuffix(b[:n], []byte("\n")) {
 		l.answered.Store(began.UnixNano())
@@ -249,8 +265,10 @@ func (l *link) passDirection(pass func() error, to net.Conn, reason string, ende
 		return
 	}
 	ended <- passEnd{reason, nil}
+	// Dovecot's login process closes a half-closed connection, which would look like the end of QUIT.
+	awaitsQuit := to == l.server.Conn && l.quitEnded != nil
 	half, ok := to.(halfCloser)
-	if ok && l.client.ctx.Err() == nil {
+	if ok && !awaitsQuit && l.client.ctx.Err() == nil {
 		half.CloseWrite() // the other side may still answer
 	}
 }
