@@ -233,5 +233,5 @@ func backendRow(b status.Backend) []any {
 	if b.Response > 0 {
 		response = latency.Format(b.Response.Duration())
 	}
-	return []any{display.Printable(b.Name), display.Printable(b.State), b.Users, response}
+	return []any{display.Printable(b.Name), display.Printable(b.Label()), b.Users, response}
 }

@@ -24,6 +24,8 @@ type Backend struct {
 	// State is "ok", the worst problem ("unreachable", "failing", "at limit", "slow"), or the
 	// decision of an administrator ("draining", "down").
 	State string `json:"state"`
+	// Hanging means that a server of a pool keeps its users, because its storage seems to hang.
+	Hanging bool `json:"hanging,omitempty"`
 	// Users counts the users who are logged in there. If a node has more than maxNames of them, those
 	// with clients on several nodes count more than once.
 	Users int `json:"users"`
@@ -55,7 +57,15 @@ var stateOfKind = map[Kind]string{
 }
 
 // Faulty reports whether the state is a problem.
-func (b Backend) Faulty() bool { return badness(b.State) > badness(backendDown) }
+func (b Backend) Faulty() bool { return b.Hanging || badness(b.State) > badness(backendDown) }
+
+// Label returns the state for people. A hang replaces its symptoms, whose remedy would be a drain.
+func (b Backend) Label() string {
+	if b.Hanging {
+		return "hanging"
+	}
+	return b.State
+}
 
 func badness(state string) int { return slices.Index(backendStates, state) }
 
@@ -88,6 +98,7 @@ func describeBackends(facts []BackendFacts) []Backend {
 			state = stateOfKind[BackendFailing]
 		}
 		one := Backend{Name: b.name(), State: state, Users: len(b.Users), Response: Seconds(b.Symptoms.Response.Seconds())}
+		one.Hanging = b.HangsFor > 0 && b.Decided != backendDown
 		one.Services = protocolsOf(b.Services...)
 		if state == stateOfKind[BackendUnreachable] {
 			one.Response = 0 // it is from before the outage

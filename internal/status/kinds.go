@@ -286,7 +286,8 @@ var classes = []class{{
 }, {
 	kind: MoveDelayed, severity: Warning, section: "a-drain-or-a-move-does-not-finish",
 	impact: "The old server goes on serving these users, so it must not be stopped yet.",
-	remedy: `Wait, or interrupt the write with "imapd kick USER" or "imapd upstream down SERVER", which can duplicate mail.`,
+	remedy: `Wait, or interrupt the write with "imapd kick USER" or "imapd upstream down SERVER", which can duplicate mail. ` +
+		`If the server's mount hangs, stop the server with "kill -9" first.`,
 }, {
 	// Each restart passes through this state.
 	kind: NodeNotReady, severity: Warning, section: "a-node-takes-no-new-clients", grace: 3 * Interval,

@@ -113,3 +113,18 @@ func TestNamedCauseWinsAcrossNodes(t *testing.T) {
 		t.Errorf("got %+v", got)
 	}
 }
+
+// TestHangingLabel: the table does not call a hanging server failing, for which the remedy is a drain.
+func TestHangingLabel(t *testing.T) {
+	hanging := BackendFacts{Upstream: "mail", Address: "a:143", Pool: true, PoolServer: PoolServer{HangsFor: criticalHang}}
+	unaware := BackendFacts{Upstream: "mail", Address: "a:143", Pool: true}
+	var nodes [2]Node
+	nodes[0].Report.Backends = describeBackends([]BackendFacts{hanging})
+	nodes[1].Report.Backends = describeBackends([]BackendFacts{unaware})
+	if got := joinBackends(nodes[:])[0]; got.Label() != "hanging" || got.State != "failing" {
+		t.Errorf("got %+v", got)
+	}
+	if got := joinBackends(nodes[1:])[0]; got.Label() != BackendOK {
+		t.Errorf("without the hang: got %+v", got)
+	}
+}

@@ -153,6 +153,7 @@ func joinBackends(nodes []Node) []Backend {
 		for _, b := range node.Report.Backends {
 			other := byName[b.Name]
 			b.State = worse(b.State, other.State)
+			b.Hanging = b.Hanging || other.Hanging
 			b.Users += other.Users
 			b.Names = slices.Concat(b.Names, other.Names)
 			b.Response = max(b.Response, other.Response)

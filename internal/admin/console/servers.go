@@ -24,6 +24,8 @@ type serversPage struct {
 	Found   *admin.UserServer // the server of this user
 	Missing string            // names of the voters that do not answer
 	Silent  string            // names of the nodes that do not answer
+	// LacksNodes means that a node does not answer, or has dropped out of the cluster.
+	LacksNodes bool
 }
 
 // A serverRow is a server with the decisions of administrators, and its row of the overview.
@@ -84,6 +86,7 @@ func (v *request) servers() error {
 		}
 	}
 	page.Silent = strings.Join(page.Unanswered, ", ")
+	page.LacksNodes = len(v.withMissing(page.Unanswered)) > 0
 	page.Missing = strings.Join(page.Servers.Missing, ", ")
 	return v.show("servers", "Backends", page)
 }

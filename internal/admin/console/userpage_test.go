@@ -112,4 +112,5 @@ func TestPageOfUserOnMissingNode(t *testing.T) {
 	b := newBrowser(t, s).logIn(root, rootPassword).get(userPath(eve))
 	b.sees("No answer from n2, so this page cannot tell", "No node that has answered has", "refused recently on the nodes that have answered.")
 	b.misses("may not exist", "Nobody is logged in", "Nobody is connected.", "selected a mailbox.")
+	b.get("/servers?user=" + eve).misses("may not exist")
 }
