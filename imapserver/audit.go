@@ -42,17 +42,16 @@ func (o *openedMailboxes) remove(c *client) {
 }
 
 // logOpened logs that the client reads a mailbox in the store, unless it is the user's own, or this session has
-// read it before. owner is needed only if no rights lead to the mailbox.
-func (c *conn) logOpened(box *mailstore.Info, owner string) {
+// read it before.
+func (c *conn) logOpened(box *mailstore.Info) { c.logOpenedThrough(c.access(), box) }
+
+// logOpenedThrough is logOpened for a mailbox that was found with these rights. For URLFETCH, they
+// are those of the URL's user.
+func (c *conn) logOpenedThrough(rights access, box *mailstore.Info) {
 	if box.Account == c.user.Account || !c.srv.opened.add(&c.client, box.ID) {
 		return
 	}
-	name := box.Name
-	if owner == "" {
-		owner = c.access().ownerOf(box)
-		name = c.access().locationOf(box).name
-	}
-	c.logAccess(owner, name).Msg("shared mailbox opened")
+	c.logAccess(rights.ownerOf(box), rights.locationOf(box).name).Msg("shared mailbox opened")
 }
 
 // logRightsChange logs that the client has given a user or group these rights on a mailbox, which may be none.

@@ -118,6 +118,9 @@ func (r *catenation) openPart(s string) (*urlPart, error) {
 	}
 	u.Mailbox = r.dec.URLMailbox(&u)
 	box, err := r.urlMailbox(&u)
+	if err == nil && !r.account.onBackend() {
+		r.logOpened(&box)
+	}
 	if err == nil {
 		part, err = r.account.messages.openURL(r.conn, &r.last, &box, &u)
 	}

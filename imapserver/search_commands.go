@@ -34,7 +34,7 @@ type searchCommandsClient interface {
 	allowNews(items *imapwire.FetchItems) error
 	announceSearched(keys imapwire.SearchKey) error
 	flushFull() error
-	logOpened(box *mailstore.Info, owner string)
+	logOpened(box *mailstore.Info)
 	names(counts bool) ([]listed, error)
 	requireModSeqs(used bool) error
 	useCondStore()

@@ -56,7 +56,7 @@ func (cmd searchCommands) searchMailboxes() error {
 				cmd.session.saved = result.toSave(&args.Return)
 			}
 		} else {
-			cmd.client.logOpened(box, "")
+			cmd.client.logOpened(box)
 			result, err = cmd.searcher.findUnselected(box, args.Key, s.deadline)
 			if err != nil {
 				return err

@@ -1,6 +1,7 @@
 package node
 
 import (
+	"regexp"
 	"slices"
 	"testing"
 
@@ -46,5 +47,22 @@ func TestAuditLog(t *testing.T) {
 	}
 	if n := s.lines.count("shared mailbox opened"); n != 2 {
 		t.Errorf("%d lines for two sessions", n)
+	}
+}
+
+// TestAuditLogOfURLs: the line names the reader and the mailbox's owner, whoever has authorized the URL.
+func TestAuditLogOfURLs(t *testing.T) {
+	t.Parallel()
+	for author, box := range map[string]string{"ada": "Work", "bob": "Other%20Users/ada%40example.org/Work"} {
+		s := runSite(t, "")
+		fillAccount(s)
+		administer(s, admin.AnswerOffer{User: "bob", OfferAnswer: admin.OfferAnswer{Owner: "ada", Accept: true}})
+		rump := "imap://" + author + "%40example.org@host/" + box + "/;uid=1;urlauth=authuser"
+		response := s.logInByIMAP(author, s.issue(author, "Author")).succeed(t, "GENURLAUTH %q INTERNAL", rump)
+		url := regexp.MustCompile(`imap://[^"]+`).FindString(response)
+		s.logInByIMAP("bob", s.issue("bob", "Reader")).succeed(t, "URLFETCH %q", url)
+		testwait.Until(t, "the log names the reader of "+rump, func() bool {
+			return s.lines.hasLine(`"shared mailbox opened"`, `"user":"bob@example.org"`, `"owner":"ada@example.org"`, `"mailbox":"Work"`)
+		})
 	}
 }
