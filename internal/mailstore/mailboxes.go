@@ -32,6 +32,8 @@ type Info struct {
 	PrivateSeen bool
 	// Deleted is the time at which the mailbox was deleted. Only KeptMailboxes sets it.
 	Deleted time.Time
+	// Number is higher for a mailbox that was created later. Only KeptMailboxes sets it.
+	Number int64
 }
 
 // Mailboxes are the methods for whole mailboxes. All names are canonical (mailbox.CanonicalName)

@@ -47,12 +47,15 @@ func foldersOf(kept []mailstore.Info) (list []deletedFolder) {
 
 // parentRow returns the index of the folder above a deleted mailbox, or -1. If that folder was deleted
 // several times, the mailbox belongs to the nearest deletion: clients differ in which they delete first.
+// But it does not belong to a folder that had been replaced before the mailbox was created.
 func parentRow(list []deletedFolder, box mailstore.Info) int {
 	distance := func(f deletedFolder) time.Duration { return f.Deleted.Sub(box.Deleted).Abs() }
 	nearest := -1
-	for i, f := range list {
-		isAbove := strings.HasPrefix(box.Name, f.Name+mailbox.Delimiter)
-		if isAbove && (nearest < 0 || distance(f) < distance(list[nearest])) {
+	for i, f := range list { // folders of one name are in the order of their creation
+		if !strings.HasPrefix(box.Name, f.Name+mailbox.Delimiter) {
+			continue
+		}
+		if nearest < 0 || f.Number < box.Number || distance(f) < distance(list[nearest]) {
 			nearest = i
 		}
 	}

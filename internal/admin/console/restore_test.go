@@ -87,17 +87,22 @@ func TestRestoredFolderIsNotShared(t *testing.T) {
 
 // TestFolderDeletedTwice: each deletion keeps its own subfolders, whichever the client has deleted first.
 func TestFolderDeletedTwice(t *testing.T) {
-	for _, offset := range []int64{-1, 0, 1} {
-		deleted := func(id byte, name string, second int64) mailstore.Info {
-			return mailstore.Info{ID: mailbox.ID{id}, Name: name, Deleted: time.Unix(second, 0)}
+	for name, seconds := range map[string][4]int64{ // of the deletions of Tax, Tax, Tax/2025 and Tax/2026
+		"subfolders first":   {100, 110, 99, 109},
+		"subfolders last":    {100, 110, 101, 111},
+		"in one second":      {100, 100, 100, 100},
+		"the last one later": {100, 110, 100, 102},
+	} {
+		deleted := func(number byte, name string, second int64) mailstore.Info {
+			return mailstore.Info{ID: mailbox.ID{number}, Number: int64(number), Name: name, Deleted: time.Unix(second, 0)}
 		}
 		var got []string
 		for _, row := range foldersOf([]mailstore.Info{
-			deleted(1, "Tax", 100),
-			deleted(2, "Tax", 110),
-			deleted(3, "Tax/2025", 100+offset),
-			deleted(4, "Tax/2026", 110+offset),
-			deleted(5, "Tax/2026/May", 110+offset),
+			deleted(1, "Tax", seconds[0]),
+			deleted(3, "Tax", seconds[1]),
+			deleted(2, "Tax/2025", seconds[2]),
+			deleted(4, "Tax/2026", seconds[3]),
+			deleted(5, "Tax/2026/May", seconds[3]),
 			deleted(6, "Taxi", 110),
 		}) {
 			text := row.Name
@@ -106,8 +111,8 @@ func TestFolderDeletedTwice(t *testing.T) {
 			}
 			got = append(got, text)
 		}
-		if want := []string{"Tax 1 3", "Tax 2 4 5", "Taxi 6"}; !slices.Equal(got, want) {
-			t.Errorf("with subfolders %d s later: got %q, want %q", offset, got, want)
+		if want := []string{"Tax 1 2", "Tax 3 4 5", "Taxi 6"}; !slices.Equal(got, want) {
+			t.Errorf("%s: got %q, want %q", name, got, want)
 		}
 	}
 }
