@@ -33,6 +33,8 @@ func (d *LDAP) bindError(controls []ldap.Control, err error) error {
 	switch {
 	case err == nil:
 		return nil
+	case ldap.IsErrorWithCode(err, ldap.LDAPResultInvalidDNSyntax):
+		return fmt.Errorf("%w: %w: %w", d.refusalReason(err), errInvalidDN, err)
 	case ldap.IsErrorAnyOf(err, wrongCredentialCodes...):
 		return fmt.Errorf("%w: %w", d.refusalReason(err), err)
 	case ldap.IsErrorAnyOf(err, ldap.LDAPResultUnwillingToPerform, ldap.LDAPResultConstraintViolation):
@@ -48,8 +50,11 @@ var wrongCredentialCodes = []uint16{
 	ldap.LDAPResultInvalidCredentials,
 	ldap.LDAPResultInappropriateAuthentication,
 	ldap.LDAPResultNoSuchObject,
-	ldap.LDAPResultInvalidDNSyntax, // OpenLDAP: the attribute in user_dn does not allow this login name
 }
+
+// errInvalidDN marks a refusal that can be due to the login name, which the attribute in user_dn
+// does not allow, or to a mistake in user_dn.
+var errInvalidDN = errors.New("the user's DN is invalid")
 
 // refusalReason returns the meaning of an error with one of wrongCredentialCodes.
 func (d *LDAP) refusalReason(err error) error {

@@ -27,6 +27,9 @@ func TestLDAPResultsForOneUser(t *testing.T) {
 		if !errors.Is(err, c.want) || isBroken(err) {
 			t.Errorf("result %d with user_dn %q: got %v, want %v", c.result, c.userDN, err, c.want)
 		}
+		if errors.Is(err, errInvalidDN) != (c.result == ldap.LDAPResultInvalidDNSyntax) {
+			t.Errorf("result %d: %v would be logged wrongly", c.result, err)
+		}
 		if !isBroken(result) {
 			t.Errorf("result %d of another request is no outage", c.result)
 		}

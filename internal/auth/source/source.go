@@ -219,6 +219,15 @@ func (s *Source) logCharsetError(user string, err error) {
 		Msg("the database cannot compare a name with the character set of a column: the user counts as unknown")
 }
 
+func (s *Source) logInvalidDN(user string, err error) {
+	due, more := s.faults.Due("dn")
+	if !due {
+		return
+	}
+	s.log.Warn().Err(err).Str("user", user).Int("not_logged", more).
+		Msg("login source rejected a user's DN: if that happens to all users, correct user_dn")
+}
+
 // record counts an answer, and logs an unusable one.
 func (s *Source) record(user string, err error, took time.Duration) {
 	s.spent.Add(int64(took))
@@ -230,6 +239,9 @@ func (s *Source) record(user string, err error, took time.Duration) {
 	case errors.Is(err, ErrRefused), errors.Is(err, auth.ErrCredentials),
 		errors.Is(err, auth.ErrDisabled), errors.Is(err, auth.ErrExpired):
 		s.refused.Add(1)
+		if errors.Is(err, errInvalidDN) {
+			s.logInvalidDN(user, err)
+		}
 	case errors.Is(err, admission.ErrLeft): // the node has had no time for the hash
 	case errors.Is(err, errEntry):
 		s.errors.Add(1)
