@@ -11,10 +11,10 @@ import (
 // Lists and tables of users have texts in place of a password that must never work as one.
 
 var (
-	// nullMark matches NULL as mysql, PostgreSQL's COPY, graphical SQL clients and Python print it.
-	nullMark = lazy.Regexp(`^(NULL|\\N|None|[(<\[](?i:null)[)>\]])$`)
+	// nullMark matches NULL as mysql, PostgreSQL's COPY, graphical SQL clients, Python and reports print it.
+	nullMark = lazy.Regexp(`^(NULL|\\N|None|NaN|N/A|n/a|-|[(<\[](?i:null)[)>\]])$`)
 	// lockMark matches the texts with which administrators lock a password.
-	lockMark = lazy.Regexp(`^(\*(LK|NP|LOCKED)\*.*|\*+(\$\w+\$|\{[\w.-]+\}).+|[!*]+|x|DISABLED|LOCKED)$`)
+	lockMark = lazy.Regexp(`^(\*(LK|NP|LOCKED|DISABLED)\*.*|\*[01]|\*+(\$\w+\$|\{[\w.-]+\}).+|[!*]+|x|NP|DISABLED|LOCKED)$`)
 )
 
 // IsNull reports whether a text stands for a missing value.

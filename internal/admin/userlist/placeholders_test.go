@@ -39,7 +39,7 @@ func TestPlaceholders(t *testing.T) {
 		hashColumn     = "name\thash\nal\t%s"
 		passwdFile     = "al:%s::::::"
 	)
-	nulls := []string{"NULL", `\N`, "(null)", "None"}
+	nulls := []string{"NULL", `\N`, "(null)", "None", "NaN", "N/A", "-"}
 	for _, c := range []struct {
 		format           string
 		texts            []string
@@ -48,7 +48,7 @@ func TestPlaceholders(t *testing.T) {
 		{passwordColumn, append(nulls, "null"), "", "null"},
 		{hashColumn, nulls, "", "null"},
 		{passwdFile, nulls, "", "null"},
-		{passwordColumn, []string{"!", "!!", "!*", "x", "*LK*", "*LK*old", "*NP*", "LOCKED", "*$1$salt$hash", "*" + shaHash}, "error", "error"},
+		{passwordColumn, []string{"!", "!!", "!*", "x", "*LK*", "*LK*old", "*NP*", "NP", "*0", "*DISABLED*", "LOCKED", "*$1$salt$hash", "*" + shaHash}, "error", "error"},
 		{passwordColumn, []string{"*", "********"}, "", ""},
 		{hashColumn, []string{"x", "*", "*LK*"}, "error", "error"},
 		{hashColumn, []string{"!", "!!"}, "locked", "locked"},
