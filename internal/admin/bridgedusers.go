@@ -71,10 +71,13 @@ func (s *Service) unprovenMailbox(ctx context.Context, name string) string {
 		}
 	}
 	_, err := s.Store.User(ctx, name)
-	if mailbox.KindOf(err) == mailbox.NonExistent {
+	switch {
+	case mailbox.KindOf(err) != mailbox.NonExistent:
+		return ""
+	case route.Bridge == auth.OAuthBridge:
 		return fmt.Sprintf(`%s is a new user. "imapd check-upstream --user %[1]s" tests whether the mailbox can be opened.`, name)
 	}
-	return ""
+	return fmt.Sprintf("%s is a new user. Log in once with the password, to test whether the backend has this mailbox.", name)
 }
 
 // refuseBridged returns an error if one of the users is on a backend with login = "oauth". The

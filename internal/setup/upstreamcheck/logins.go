@@ -95,7 +95,7 @@ func (k *check) reportWrong(err error, noun, consequence string) {
 func (k *check) reportMasterProbe(result error) {
 	err := proxy.MasterProbeError(result)
 	if err != nil {
-		k.warn("app passwords are refused: %v (docs/guides/access.md)", err)
+		k.warn("nodes refuse app passwords after their next probe, within ten minutes: %v (docs/guides/access.md)", err)
 		return
 	}
 	k.say("master", "is refused for a made-up user, so app passwords follow the backend's locks")
