@@ -181,6 +181,26 @@ func (s *Store) knownBoxes(sess *session) map[string]*box {
 	return maps.Clone(sess.boxes)
 }
 
+// knownBox returns the mailbox with this name on the server, or nil.
+func (s *Store) knownBox(sess *session, name string) *box {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	return sess.boxes[name]
+}
+
+// knownTree is knownBoxes for root and the mailboxes below it.
+func (s *Store) knownTree(sess *session, root string) map[string]*box {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	tree := make(map[string]*box)
+	for name, b := range sess.boxes {
+		if sess.isInTree(name, root) {
+			tree[name] = b
+		}
+	}
+	return tree
+}
+
 // learn records the status of a mailbox and returns the mailbox, or nil if the session has ended. If
 // the status shows that a known mailbox was renamed or replaced, learn publishes an event.
 func (s *Store) learn(sess *session, name string, st *imapclient.StatusData) *box {

@@ -147,9 +147,9 @@ func (s *Store) publishTree(ctx context.Context, sess *session, root string) {
 	}
 	ctx, cancel := context.WithTimeout(ctx, confirmTimeout)
 	defer cancel()
-	for name, b := range s.knownBoxes(sess) {
+	for _, b := range s.knownTree(sess, root) {
 		w := b.currentWatcher()
-		if sess.isInTree(name, root) && w != nil && w.hasUnpublished() {
+		if w != nil && w.hasUnpublished() {
 			_, _ = w.requestPoll(ctx) // the client's command must not fail for the sake of an event
 		}
 	}

@@ -179,9 +179,9 @@ func (l *listing) ask(ctx context.Context, c *imapclient.Conn) error {
 	return l.askAll(ctx, c, missing)
 }
 
-// newStatusListing returns a listing that is only used for askAll.
-func (s *Store) newStatusListing(sess *session) *listing {
-	return &listing{store: s, session: sess, known: s.knownBoxes(sess), status: map[string]*imapclient.StatusData{}}
+// newStatusListing returns a listing that is only used for askAll, with root and names below it.
+func (s *Store) newStatusListing(sess *session, root string) *listing {
+	return &listing{store: s, session: sess, known: s.knownTree(sess, root), status: map[string]*imapclient.StatusData{}}
 }
 
 // askAll asks for the status of any number of mailboxes.

@@ -20,7 +20,7 @@ func (s *Store) lookupAfterLostAnswer(ctx context.Context, sess *session, name s
 // publishIfCreated follows a CREATE. If the mailbox is older, and the session has not known it, the event is
 // a repetition.
 func (s *Store) publishIfCreated(ctx context.Context, sess *session, name string) {
-	before := s.knownBoxes(sess)[sess.serverName(name)]
+	before := s.knownBox(sess, sess.serverName(name))
 	info, err := s.lookupAfterLostAnswer(ctx, sess, name)
 	if err != nil || before != nil && before.ID == info.ID {
 		return
@@ -30,7 +30,7 @@ func (s *Store) publishIfCreated(ctx context.Context, sess *session, name string
 
 // publishIfDeleted follows a DELETE.
 func (s *Store) publishIfDeleted(ctx context.Context, sess *session, name string) {
-	before := s.knownBoxes(sess)[sess.serverName(name)]
+	before := s.knownBox(sess, sess.serverName(name))
 	_, err := s.lookupAfterLostAnswer(ctx, sess, name)
 	if before != nil && mailbox.KindOf(err) == mailbox.NonExistent {
 		s.forget(before, mailbox.EventDeleted) // with mailbox IDs, Lookup would first search for another name

@@ -124,7 +124,7 @@ func (s writer) Delete(ctx context.Context, account mailbox.AccountID, name stri
 		return lookupErr
 	}
 	// An empty folder with \Noselect has no status, so the server decides whether the name exists.
-	b := s.knownBoxes(sess)[sess.serverName(name)]
+	b := s.knownBox(sess, sess.serverName(name))
 	s.publishTree(ctx, sess, sess.serverName(name))
 	w := s.newSideWrite(sess, s.selected)
 	w.leaveTree(sess.serverName(name))

@@ -62,7 +62,7 @@ func (s writer) Rename(ctx context.Context, account mailbox.AccountID, from, to 
 		return err
 	}
 	s.finishRename(ctx, sess, rename, before, status)
-	if b := s.knownBoxes(sess)[rename.From]; b != nil && from == mailbox.Inbox {
+	if b := s.knownBox(sess, rename.From); b != nil && from == mailbox.Inbox {
 		s.resyncAfterWrite(ctx, b, imap.UIDSet{{Start: 1, Stop: math.MaxUint32}})
 	}
 	return err
@@ -70,7 +70,8 @@ func (s writer) Rename(ctx context.Context, account mailbox.AccountID, from, to 
 
 // isInTree reports whether a name on the server is root, or below it.
 func (sess *session) isInTree(name, root string) bool {
-	return name == root || sess.delimiter != "" && strings.HasPrefix(name, root+sess.delimiter)
+	rest, found := strings.CutPrefix(name, root)
+	return found && (rest == "" || sess.delimiter != "" && strings.HasPrefix(rest, sess.delimiter))
 }
 
 // listBelow returns the command that lists the mailboxes below root, and perhaps others.
@@ -88,7 +89,7 @@ func (sess *session) listBelow(root string) *imapclient.List {
 func (s *Store) learnTree(ctx context.Context, sess *session, root string) (map[string]*box, error) {
 	var l *listing
 	err := sess.Run(ctx, connpool.Need{}, func(c *imapclient.Conn) error {
-		l = s.newStatusListing(sess)
+		l = s.newStatusListing(sess, root)
 		list := sess.listBelow(root)
 		commands := []imapclient.Command{list}
 		status := &imapclient.Status{Mailbox: root, Items: sess.statusItems()}
@@ -115,15 +116,13 @@ func (s *Store) learnTree(ctx context.Context, sess *session, root string) (map[
 	for name, status := range l.status {
 		s.learn(sess, name, status)
 	}
-	tree := s.knownBoxes(sess)
-	maps.DeleteFunc(tree, func(name string, _ *box) bool { return !sess.isInTree(name, root) })
-	return tree, nil
+	return s.knownTree(sess, root), nil
 }
 
 // finishRename records the new names of the mailboxes in before, and publishes their events. status is
 // that of the new name. If the server fails now, the sessions of all these mailboxes end.
 func (s *Store) finishRename(ctx context.Context, sess *session, rename *imapclient.Rename, before map[string]*box, status *imapclient.Status) {
-	l := s.newStatusListing(sess)
+	l := s.newStatusListing(sess, rename.To)
 	var unknown []string
 	if status.Data.UIDValidity != 0 {
 		l.status[rename.To] = &status.Data
