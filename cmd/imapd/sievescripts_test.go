@@ -6,6 +6,7 @@ import (
 	"io"
 	"os"
 	"path/filepath"
+	"strings"
 	"testing"
 
 	"github.com/starling-mail/starling/internal/admin"
@@ -53,5 +54,29 @@ listen = [{ address = "unix:lmtp.sock", protocol = "lmtp" }]`, dataDir)
 	left, err := do(a, admin.LeftScripts{})
 	if exists(sam) || !exists(ada) || len(left) > 0 || err != nil {
 		t.Errorf("got scripts of sam: %v, of ada: %v, the list %v, %v; want only those of ada", exists(sam), exists(ada), left, err)
+	}
+}
+
+// TestLockNamesDovecotSessions: Starling cannot close the sessions of the Dovecot that filters mail.
+func TestLockNamesDovecotSessions(t *testing.T) {
+	for _, hasSieve := range []bool{false, true} {
+		dataDir := t.TempDir()
+		var stderr strings.Builder
+		a := &app{configFile: filepath.Join(dataDir, "config.toml"), stderr: &stderr}
+		text := fmt.Sprintf(`server.data_dir = %q
+tls.certificates = []
+listen = [{ address = "unix:lmtp.sock", protocol = "lmtp" }]`, dataDir)
+		err := os.WriteFile(a.configFile, []byte(text), 0o600)
+		if hasSieve {
+			err = errors.Join(err, setup.LinkScripts(dataDir, t.TempDir()))
+		}
+		if err != nil {
+			t.Fatal(err)
+		}
+		a.warnOfRoute("ada@example.org")
+		a.endControl()
+		if strings.Contains(stderr.String(), "doveadm kick ada@example.org") != hasSieve {
+			t.Errorf("with Sieve %t: got %q", hasSieve, stderr.String())
+		}
 	}
 }

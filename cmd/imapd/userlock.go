@@ -64,7 +64,8 @@ func (a *app) userEnable() *cobra.Command {
 	}
 }
 
-// warnOfRoute names the access that the user keeps through another name, or at the MTA.
+// warnOfRoute names the access that the user keeps through another name, at the MTA, or at the
+// Dovecot that filters mail.
 func (a *app) warnOfRoute(user string) {
 	route, _ := do(a, admin.GetLoginRoute{User: user}) // the command itself has succeeded
 	if len(route.OtherHolders) > 0 {
@@ -74,6 +75,9 @@ func (a *app) warnOfRoute(user string) {
 	if route.MTASubmission {
 		a.warn("your MTA serves submission itself, so its open connections can go on sending: " +
 			"see docs/guides/users.md#end-a-users-access")
+	}
+	if a.sieveScripts() != nil {
+		a.warn(fmt.Sprintf(`POP3 and ManageSieve sessions at Dovecot stay open: run "doveadm kick %s"`, user))
 	}
 }
 

@@ -51,6 +51,19 @@ func (s *Service) sourcePassword(ctx context.Context, name string) auth.SourcePa
 	return p
 }
 
+// NewAccountNote returns a sentence on the login source that may still admit the name once it has
+// lost its account. It is empty if there is none.
+func (p PasswordState) NewAccountNote() string {
+	const consequence = "the user's next login creates a new account, without any lock"
+	switch {
+	case p.Confirmed:
+		return fmt.Sprintf("the login source %s still has %s, so %s", p.Source, p.User, consequence)
+	case p.Source != "":
+		return fmt.Sprintf("if the login source %s still has %s, %s", p.Source, p.User, consequence)
+	}
+	return ""
+}
+
 // SourceNote returns a sentence on the login source that has the user, or may have. It is empty if
 // there is none.
 func (p PasswordState) SourceNote() string {

@@ -58,6 +58,7 @@ var actions = map[string]action{
 		button:   "Lock the user",
 		note:     "The user's connections end, and the user cannot log in until you enable the user again. Mail is still delivered.",
 		subject:  (*request).somebodyElse,
+		details:  (*request).lockDetails,
 		run:      (*request).lockUser,
 	},
 	"disable": {
@@ -68,6 +69,7 @@ var actions = map[string]action{
 		note: "All connections end, and the user cannot log in. " +
 			"New mail waits at the mail server that delivers it, until you enable the user again.",
 		subject: (*request).somebodyElse,
+		details: (*request).lockDetails,
 		run:     (*request).disableUser,
 	},
 	"enable": {

@@ -6,6 +6,16 @@ import (
 	"github.com/starling-mail/starling/internal/admin"
 )
 
+// lockDetails precedes the general effect of locking or disabling, if that does not hold for this user.
+func (v *request) lockDetails() (string, error) {
+	route, err := do(v, admin.GetLoginRoute{User: v.field("user")})
+	if err != nil || route.Backend == "" {
+		return "", err
+	}
+	return "The backend " + route.Backend + " checks the user's own password, and receives the mail. " +
+		"So the following holds only for the app passwords that Starling keeps.", nil
+}
+
 func (v *request) lockUser() (string, error) {
 	_, err := do(v, admin.LockUser{User: v.field("user")})
 	return "The user is locked." + v.routeNote(v.field("user")), err
@@ -27,6 +37,9 @@ func (v *request) routeNote(user string) (note string) {
 	}
 	if route.MTASubmission {
 		note += " Connections that are open at your MTA can go on sending."
+	}
+	if v.o.Scripts != nil && v.o.Scripts() != nil {
+		note += " POP3 and ManageSieve sessions at Dovecot stay open until you run “doveadm kick”."
 	}
 	return note
 }
