@@ -43,6 +43,9 @@ func (c *checker) withPoolEffects(b *BackendFacts, problems []Problem) []Problem
 	}
 	for i := range problems {
 		p := &problems[i]
+		if b.HangsFor > 0 && isHangSymptom(*p) {
+			p.Remedy = "Check whether its mount hangs."
+		}
 		switch {
 		case !isOutage(*p):
 		case b.HangsFor > 0:
@@ -100,14 +103,16 @@ func evidenceOf(s health.Status) evidence {
 	return namedCause
 }
 
+func isHangSymptom(p Problem) bool {
+	return p.evidence == silence || p.Kind == BackendStuck || p.Kind == BackendSlow
+}
+
 const hangImpact = "Its users stay there and wait, because it may still do their work."
 
 // withHang replaces the symptoms of a hang by one problem. Other problems keep their causes, but
 // only one remedy remains: that for a cause which the server has named, or else that for its mount.
 func withHang(b *BackendFacts, problems []Problem, hasTarget bool) []Problem {
-	problems = slices.DeleteFunc(problems, func(p Problem) bool {
-		return p.evidence == silence || p.Kind == BackendStuck || p.Kind == BackendSlow
-	})
+	problems = slices.DeleteFunc(problems, isHangSymptom)
 	hang := hangProblem(b, hasTarget)
 	named := slices.IndexFunc(problems, func(p Problem) bool { return p.evidence == namedCause })
 	if named >= 0 {

@@ -58,6 +58,10 @@ func TestPoolProblems(t *testing.T) {
 			[]BackendFacts{server("a:143", PoolServer{HangsFor: time.Minute}, silent), healthy},
 			[]string{"stay there"}, "fail over",
 		},
+		"a short hang has one remedy": {
+			[]BackendFacts{server("a:143", PoolServer{HangsFor: time.Minute}, silent), healthy},
+			[]string{"whether its mount hangs"}, "process_limit",
+		},
 		"a hang with a named cause": {
 			[]BackendFacts{server("a:143", hanging, named), healthy},
 			[]string{"has been hanging", "Temporary authentication failure", "user database"}, "mount",
