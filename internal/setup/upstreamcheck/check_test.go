@@ -20,7 +20,7 @@ import (
 // adviceOf returns the advice that a step of the check gives.
 func adviceOf(step func(k *check)) (advice string) {
 	report := func(s Step) {
-		if s.Label == "advice" {
+		if s.Label == "advice" || s.Label == "note" {
 			advice += s.Text
 		}
 	}

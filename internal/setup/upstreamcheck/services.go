@@ -94,6 +94,9 @@ func (k *check) checkRecipientDomain(ctx context.Context, hostname string, refus
 	case hasDomain && refusal == nil && k.deliversWithoutDomain(offer):
 		k.advise("LMTP accepts any recipient, and ignores its domain. If logins do not ignore it too, "+
 			"mail is stored where the user does not see it. %s", keepDomainRemedy)
+	case hasDomain && refusal == nil && k.findsUserInAnyDomain(offer): // which is right for system users
+		k.say("note", "LMTP ignores the recipient's domain. If logins do not ignore it too, this user's mail goes to "+
+			"another account. %s", keepDomainRemedy)
 	case !hasDomain && refusal == nil:
 		_, err := k.router.TryDelivery(ctx, name+"@"+hostname, k.route.Address, hostname)
 		if isUnknownRecipient(err) {
@@ -113,6 +116,17 @@ func (k *check) deliversWithoutDomain(offer func(recipient string) error) bool {
 	name := k.opts.Login.Name
 	domain := name[strings.LastIndexByte(name, '@'):]
 	return offer("starling-check-no-such-user"+domain) == nil && isUnknownRecipient(offer(`""`+domain))
+}
+
+// findsUserInAnyDomain reports whether a Dovecot knows its recipients by their local parts alone.
+func (k *check) findsUserInAnyDomain(offer func(recipient string) error) bool {
+	if !strings.EqualFold(k.serverName, "Dovecot") {
+		return false
+	}
+	const domain = "@starling-check.invalid"
+	name := k.opts.Login.Name
+	local := name[:strings.LastIndexByte(name, '@')]
+	return offer(local+domain) == nil && isUnknownRecipient(offer("starling-check-no-such-user"+domain))
 }
 
 // noteStrippedRecipient names the cost of strip_domain. It is no advice, because many sites need the key.

@@ -19,6 +19,7 @@ func TestAdviceOnRecipientDomain(t *testing.T) {
 	}{
 		"virtual users":                       {"Dovecot", []string{user}, false},
 		"virtual users on Debian 13":          {"Dovecot", nil, true},
+		"a system user of the same name":      {"Dovecot", []string{user, "ada@starling-check.invalid"}, true},
 		"allow_all_users":                     {"Dovecot", []string{user, unknown, empty}, false},
 		"allow_all_users on Debian 13":        {"Dovecot", []string{user, unknown}, true},
 		"another server that checks the form": {"Cyrus IMAPD", []string{user, unknown}, false},
