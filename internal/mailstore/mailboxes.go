@@ -32,8 +32,9 @@ type Info struct {
 	PrivateSeen bool
 	// Deleted is the time at which the mailbox was deleted. Only KeptMailboxes sets it.
 	Deleted time.Time
-	// Number is higher for a mailbox that was created later. Only KeptMailboxes sets it.
-	Number int64
+	// Number is higher for a mailbox that was created later. Successor is the Number of the mailbox that
+	// now has the name of a deleted one, or 0. Only KeptMailboxes sets them.
+	Number, Successor int64
 }
 
 // Mailboxes are the methods for whole mailboxes. All names are canonical (mailbox.CanonicalName)

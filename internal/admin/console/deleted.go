@@ -52,7 +52,8 @@ func parentRow(list []deletedFolder, box mailstore.Info) int {
 	distance := func(f deletedFolder) time.Duration { return f.Deleted.Sub(box.Deleted).Abs() }
 	nearest := -1
 	for i, f := range list { // folders of one name are in the order of their creation
-		if !strings.HasPrefix(box.Name, f.Name+mailbox.Delimiter) {
+		isReplaced := f.Successor != 0 && f.Successor < box.Number
+		if isReplaced || !strings.HasPrefix(box.Name, f.Name+mailbox.Delimiter) {
 			continue
 		}
 		if nearest < 0 || f.Number < box.Number || distance(f) < distance(list[nearest]) {

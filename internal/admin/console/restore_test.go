@@ -116,3 +116,16 @@ func TestFolderDeletedTwice(t *testing.T) {
 		}
 	}
 }
+
+// TestSubfolderOfNewFolder: it does not belong to the deleted folder that had the name before.
+func TestSubfolderOfNewFolder(t *testing.T) {
+	deleted := time.Unix(100, 0)
+	rows := foldersOf([]mailstore.Info{
+		{Number: 1, Successor: 3, Name: "Tax", Deleted: deleted},
+		{Number: 2, Name: "Tax/2025", Deleted: deleted},
+		{Number: 4, Name: "Tax/2026", Deleted: deleted},
+	})
+	if len(rows) != 2 || len(rows[0].IDs) != 2 || rows[1].Name != "Tax/2026" {
+		t.Errorf("got %+v", rows)
+	}
+}

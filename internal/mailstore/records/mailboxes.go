@@ -287,14 +287,15 @@ func AddSubscriptions(list []mailstore.Info, account mailbox.AccountID, names []
 // KeptMailboxes implements mailstore.DeletedMail.
 func (s *Store) KeptMailboxes(ctx context.Context, account mailbox.AccountID) (list []mailstore.Info, err error) {
 	const op = "list deleted messages"
-	const query = `SELECT k.id, coalesce(m.name, k.name, '') AS name, k.messages, k.size, k.deleted, abs(k.box)
+	const query = `SELECT k.id, coalesce(m.name, k.name, '') AS name, k.messages, k.size, k.deleted, abs(k.box),
+			coalesce((SELECT s.box FROM mailboxes s WHERE s.account = k.account AND s.name = k.name), 0)
 		FROM kept k LEFT JOIN mailboxes m ON m.account = k.account AND m.box = abs(k.box)
 		WHERE k.account = (SELECT account FROM accounts WHERE id = $1) AND k.messages > 0
 		ORDER BY name, k.box`
 	scan := func(r Row) error {
 		i := mailstore.Info{Account: account}
 		var messages, deleted int64
-		err := r.Scan(ID(i.ID[:]), &i.Name, &messages, &i.Counts.Size, &deleted, &i.Number)
+		err := r.Scan(ID(i.ID[:]), &i.Name, &messages, &i.Counts.Size, &deleted, &i.Number, &i.Successor)
 		i.Counts.Messages = uint32(messages)
 		if deleted != 0 {
 			i.Deleted = semantics.Time(deleted, 0)

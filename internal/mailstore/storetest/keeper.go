@@ -176,6 +176,20 @@ func (f *fixture) numbers(set imap.UIDSet) []imap.UID {
 	return list
 }
 
+// testKeptOrder: deleted mailboxes show in which order they and their successors were created.
+func testKeptOrder(f *fixture) {
+	a := f.account()
+	for _, name := range []string{"Tax", "Tax/2025"} {
+		f.add(f.create(a, name).ID)
+		f.must(f.store.Delete(f.ctx, a, name))
+	}
+	f.create(a, "Tax")
+	list, _ := f.kept(a)
+	parent, child := list[0], list[1]
+	f.equal("ascending", []bool{parent.Number < child.Number, child.Number < parent.Successor}, []bool{true, true})
+	f.equal("no successor", child.Successor, int64(0))
+}
+
 // testKeepDrafts: earlier versions of drafts are not kept, and neither are moved messages.
 func testKeepDrafts(f *fixture) {
 	a, inbox := f.inbox()

@@ -179,6 +179,7 @@ func run(t *testing.T, without map[string]string, events bool, open func(t *test
 
 		{name: "keep deleted messages", opts: Options{DeletedRetention: time.Hour}, test: testKeep},
 		{name: "keep a deleted mailbox", opts: Options{DeletedRetention: time.Hour}, test: testKeepMailbox},
+		{name: "order of deleted mailboxes", opts: Options{DeletedRetention: time.Hour}, test: testKeptOrder},
 		{name: "keep no drafts", opts: Options{DeletedRetention: time.Hour}, test: testKeepDrafts},
 		{name: "retention of deleted messages", opts: Options{DeletedRetention: time.Nanosecond}, test: testDeletedRetention},
 		{name: "limit of deleted messages", opts: Options{
