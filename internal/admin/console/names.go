@@ -82,11 +82,15 @@ func nameSearch(text string) func(name string) bool {
 	return func(name string) bool { return strings.Contains(searchForm(name), text) }
 }
 
+// plainLetters replaces the letters that Unicode does not decompose.
+var plainLetters = strings.NewReplacer("ł", "l", "ø", "o", "đ", "d", "ı", "i", "ß", "ss", "æ", "ae", "œ", "oe")
+
 func searchForm(text string) string {
-	return strings.Map(func(r rune) rune {
+	text = strings.Map(func(r rune) rune {
 		if unicode.Is(unicode.Mn, r) {
 			return -1
 		}
 		return unicode.ToLower(r)
 	}, norm.NFD.String(text))
+	return plainLetters.Replace(text)
 }

@@ -34,5 +34,7 @@ func TestSearchIgnoresAccents(t *testing.T) {
 	for _, search := range []string{"jose", "JOSÉ", "jose\u0301"} {
 		b.get("/users?search="+search).sees("1 user", "josé@example.org")
 	}
+	carryOut(t, s, admin.NewUser{Name: "łukasz@example.org"})
+	b.get("/users?search=lukasz").sees("1 user", "łukasz@example.org")
 	b.get("/users?search=josa").misses("josé")
 }

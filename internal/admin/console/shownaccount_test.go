@@ -84,3 +84,13 @@ func TestRestoreActsOnShownAccount(t *testing.T) {
 	b.press("Restore all 1 found").sees("belongs to another account")
 	b.get(deletedPath(ada)).sees("INBOX 1")
 }
+
+// TestAliasHasMoved: its removal from the former user reports no success.
+func TestAliasHasMoved(t *testing.T) {
+	s := newSite(t, nil)
+	carryOut(t, s, admin.SetAliases{User: ada, Aliases: []string{"sales@example.org"}})
+	question := newBrowser(t, s).logIn(root, rootPassword).get(userPath(ada)).press("Remove alias")
+	carryOut(t, s, admin.SetAliases{User: ada})
+	carryOut(t, s, admin.NewUser{Name: "sam@example.org", Aliases: []string{"sales@example.org"}})
+	question.press("Remove the alias").sees("now belongs to sam@example.org").misses("is removed")
+}
