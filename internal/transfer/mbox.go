@@ -126,7 +126,9 @@ func (m mboxFile) item(file io.ReaderAt, e mboxEntry, index *mozillaIndex) (Item
 	}
 	item.Flags = mailbox.NewFlags(r.meta.flags...)
 	item.Received = m.received(e, &r.meta)
-	err = item.read(newCRLFReader(buffers.add(r)))
+	// The text is not kept. If a server rewrites the file, e points into other messages, and only the
+	// second read of the batch shows that.
+	item.Sum, item.Size, err = hashOf(newCRLFReader(buffers.add(r)))
 	item.Open = func() (io.ReadCloser, error) { return m.message(e) }
 	return item, err
 }

@@ -68,7 +68,7 @@ type Item struct {
 	// Open opens the message. Its lines end in CRLF.
 	Open func() (io.ReadCloser, error)
 
-	text []byte // the message as it was hashed; nil if it is too large to stay in memory
+	text []byte // the message as it was hashed; nil if it must be read again
 }
 
 // Options select how to read a Source.

@@ -3,6 +3,8 @@ package transfer
 import (
 	"errors"
 	"io"
+	"os"
+	"path/filepath"
 	"strings"
 	"testing"
 	"testing/iotest"
@@ -32,5 +34,31 @@ func TestItemBody(t *testing.T) {
 		if err != nil || string(got) != text || opened != wantOpened {
 			t.Errorf("%d bytes: got %d, %v; opened again: %t", size, len(got), err, opened)
 		}
+	}
+}
+
+// TestRewrittenMbox: a server's expunge shifts the messages, so those that were found before it are rejected.
+func TestRewrittenMbox(t *testing.T) {
+	const from = "From a@example.org Mon Jan  4 10:00:00 2021\n"
+	const first, second = from + "Subject: 1\n\nshort\n\n", from + "Subject: 2\n\na longer text\n\n"
+	path := filepath.Join(t.TempDir(), "mbox")
+	if err := os.WriteFile(path, []byte(first+second+second), 0o600); err != nil {
+		t.Fatal(err)
+	}
+	box := mboxFile{open: func() (readerAtCloser, error) { return os.Open(path) }}
+	for item, err := range box.items() {
+		if err := errors.Join(err, os.WriteFile(path, []byte(second+second), 0o600)); err != nil {
+			t.Fatal(err)
+		}
+		body, err := item.body()
+		if err != nil {
+			t.Fatal(err)
+		}
+		_, err = io.ReadAll(body)
+		body.Close()
+		if !errors.Is(err, errChanged) {
+			t.Errorf("got %v", err)
+		}
+		break
 	}
 }
