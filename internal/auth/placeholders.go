@@ -11,14 +11,19 @@ import (
 // Lists and tables of users have texts in place of a password that must never work as one.
 
 var (
-	// nullMark matches NULL as mysql, PostgreSQL's COPY, graphical SQL clients, Python and reports print it.
-	nullMark = lazy.Regexp(`^(NULL|\\N|None|NaN|N/A|n/a|-|[(<\[](?i:null)[)>\]])$`)
+	// nullMark matches NULL as mysql, PostgreSQL's COPY, graphical SQL clients and Python print it.
+	nullMark = lazy.Regexp(`^(NULL|\\N|None|[(<\[](?i:null)[)>\]])$`)
+	// blankMark matches what reports show for a missing password. In other columns it can be a value.
+	blankMark = lazy.Regexp(`^(NaN|N/A|n/a|-)$`)
 	// lockMark matches the texts with which administrators lock a password.
 	lockMark = lazy.Regexp(`^(\*(LK|NP|LOCKED|DISABLED)\*.*|\*[01]|\*+(\$\w+\$|\{[\w.-]+\}).+|[!*]+|x|NP|DISABLED|LOCKED)$`)
 )
 
 // IsNull reports whether a text stands for a missing value.
 func IsNull(text string) bool { return nullMark().MatchString(text) }
+
+// IsMissingPassword reports whether a text stands for a missing password or hash.
+func IsMissingPassword(text string) bool { return IsNull(text) || blankMark().MatchString(text) }
 
 // IsLockMark reports whether a text stands in place of a password to lock it, as ! and *LK* do.
 func IsLockMark(text string) bool { return lockMark().MatchString(text) }
@@ -38,7 +43,7 @@ func ParseStored(text, scheme string) (Secret, error) {
 	switch {
 	case unlocked == "", LooksHashed(unlocked):
 		return ParseSecret(text)
-	case IsNull(text), IsLockMark(text):
+	case IsMissingPassword(text), IsLockMark(text):
 		return Secret{}, errPlaceholder
 	case scheme == "":
 		return ParseSecret(text)

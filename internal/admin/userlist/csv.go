@@ -68,12 +68,16 @@ func (l *reading) row(list *table.List, row table.Row) (u auth.ListedUser, err e
 	}
 	text := func(columns ...table.Column) string { return withoutNull(cell(columns...)) }
 	u.Name = l.name(text(nameColumns...))
-	hash := text(table.Hash)
+	hash := cell(table.Hash)
+	nullHash := auth.IsMissingPassword(hash)
+	if nullHash {
+		hash = ""
+	}
 	kind := text(table.HashKind)
 	aliases := text(table.Aliases)
-	storage := text(table.Quota)
-	messages := text(table.Messages)
-	mailboxes := text(table.Mailboxes)
+	storage := limitText(cell(table.Quota))
+	messages := limitText(cell(table.Messages))
+	mailboxes := limitText(cell(table.Mailboxes))
 	isAdmin := text(table.Admin)
 	disabled := text(table.Disabled)
 	enabled := text(table.Enabled)
@@ -82,7 +86,7 @@ func (l *reading) row(list *table.List, row table.Row) (u auth.ListedUser, err e
 		return u, err
 	}
 	password, err := row.Password()
-	nullPassword := !l.o.Literal && (auth.IsNull(password) || strings.EqualFold(password, "null"))
+	nullPassword := !l.o.Literal && (auth.IsMissingPassword(password) || strings.EqualFold(password, "null"))
 	if nullPassword {
 		password = ""
 	}
@@ -100,7 +104,7 @@ func (l *reading) row(list *table.List, row table.Row) (u auth.ListedUser, err e
 	case password != "":
 		u.Secret, err = l.password(password, kind)
 	case l.o.Source: // a lookup leaves an empty password to the backend, but rejects NULL, as in SQL
-		u.NullPassword = nullPassword || auth.IsNull(cell(table.Hash))
+		u.NullPassword = nullPassword || nullHash
 	}
 	if err != nil {
 		return u, err
@@ -172,6 +176,14 @@ func withoutNull(text string) string {
 		return ""
 	}
 	return text
+}
+
+// limitText is withoutNull for a limit, where "None" means that there is none.
+func limitText(text string) string {
+	if text == "None" {
+		return text
+	}
+	return withoutNull(text)
 }
 
 // parseLimits reads the cells with an account's own limits. A limit whose cell is empty stays as it

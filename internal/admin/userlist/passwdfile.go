@@ -40,7 +40,7 @@ func (l *reading) passwdLine(line string) (u auth.ListedUser, err error) {
 	u.Name = strings.TrimSpace(fields[0])
 	hash := fields[1]
 	barred := hash != "" && strings.Trim(hash, "!*") == ""
-	if barred || auth.IsNull(hash) {
+	if barred || auth.IsMissingPassword(hash) {
 		u.Barred = barred && l.o.Source
 		u.NullPassword = !barred && l.o.Source
 		hash = ""

@@ -119,3 +119,17 @@ func TestTrailingSeparator(t *testing.T) {
 		}
 	}
 }
+
+// TestMarksThatAreValues: outside of passwords, a dash means no, and None means no limit.
+func TestMarksThatAreValues(t *testing.T) {
+	list, err := Read(strings.NewReader("name,password,enabled,admin,quota\nNaN,secret,-,-,None\n"), Options{})
+	if err != nil {
+		t.Fatal(err)
+	}
+	u := list.Users[0]
+	isDisabled := u.Disabled != nil && *u.Disabled
+	isNoAdmin := u.Admin != nil && !*u.Admin
+	if u.Name != "NaN" || !isDisabled || !isNoAdmin || u.Quota == nil {
+		t.Errorf("got %+v", u)
+	}
+}
