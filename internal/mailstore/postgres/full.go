@@ -8,7 +8,7 @@ import (
 // fullDisks records where this node last found no space.
 type fullDisks struct {
 	database atomic.Bool
-	blobs    atomic.Bool // the shared directory
+	blobs    atomic.Bool // the shared directory, or the temporary files of uploads to S3
 }
 
 // Trouble implements mailstore.Operation.
@@ -17,7 +17,7 @@ func (s *Store) Trouble() string {
 	case s.full.database.Load():
 		return "mail cannot be stored: no space left on the disk of the database"
 	case s.full.blobs.Load():
-		return "large messages cannot be stored: no space left in the shared directory"
+		return "large messages cannot be stored: no space left in the shared directory, or with S3 in server.data_dir"
 	}
 	return ""
 }
