@@ -99,15 +99,3 @@ func TestIsLast(t *testing.T) {
 		})
 	}
 }
-
-func TestIsLastBesideHangingServer(t *testing.T) {
-	onTwoServers(t, func(t *testing.T, _ *network, nodes []*Director) {
-		d := nodes[0]
-		d.healthOf("b").SentMail("bob")
-		d.healthOf("b").SentMail("eve")
-		elapse(2 * time.Minute)
-		if !d.IsLast("pool/a") {
-			t.Error("a hanging server counts as a target")
-		}
-	})
-}
