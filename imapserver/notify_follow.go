@@ -140,9 +140,14 @@ func (f *follower) handle(events []mailbox.Event) error {
 		switch e := &events[i]; e.Kind {
 		case mailbox.EventChanged:
 			news = f.changed(e.Change) || news
-		case mailbox.EventCreated, mailbox.EventDeleted, mailbox.EventSubscribed, mailbox.EventUnsubscribed:
+		case mailbox.EventCreated, mailbox.EventDeleted:
 			f.expireName(e)
 			news = true
+		case mailbox.EventSubscribed, mailbox.EventUnsubscribed:
+			if f.poll != nil || e.Account == f.account { // an owner's subscriptions do not concern guests
+				f.expireName(e)
+				news = true
+			}
 		case mailbox.EventRenamed, mailbox.EventUIDValidityChanged:
 			f.stale, news = true, true
 		case mailbox.EventACLChanged:

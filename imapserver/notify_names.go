@@ -50,6 +50,11 @@ func (rp reporter) readStaleNames(f *follower) []imap.ListData {
 	if len(scope) == 0 {
 		return nil
 	}
+	isShared := func(name string) bool { return !f.personal(name) }
+	if slices.ContainsFunc(scope, isShared) { // each of its parents would cost a listing
+		f.expire()
+		return nil
+	}
 	var present []listed
 	for _, name := range scope {
 		found, err := rp.client.namesFor(f.wanted&imapwire.MessageNew != 0, "", []string{name})
