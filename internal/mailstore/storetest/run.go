@@ -46,7 +46,7 @@ func Run(t *testing.T, open func(t *testing.T, o Options) mailstore.Store, skip 
 // Simple has the names of the tests that package memory skips.
 func Simple() []string {
 	return []string{"write all users or none", "keep deleted messages", "keep a deleted mailbox", "keep no drafts",
-		"retention of deleted messages", "limit of deleted messages", "meter"}
+		"order of deleted mailboxes", "retention of deleted messages", "limit of deleted messages", "meter"}
 }
 
 // RunWithout runs the suite for a store that does not fulfil the whole contract. skip maps the

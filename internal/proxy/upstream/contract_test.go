@@ -57,7 +57,8 @@ var notForProxies = []struct {
 		"feed", "feed with writers", "feed retention", "meter", "group lease", "group with many holders", "group progress",
 		"group paused and removed", "dead letters", "feed kept for a group", "group too far behind"}},
 	{"the server decides how long it keeps expunged messages and their UIDs", []string{"expunge log retention",
-		"keep deleted messages", "keep a deleted mailbox", "keep no drafts", "retention of deleted messages", "limit of deleted messages"}},
+		"keep deleted messages", "keep a deleted mailbox", "order of deleted mailboxes",
+		"keep no drafts", "retention of deleted messages", "limit of deleted messages"}},
 	{"the commands of these extensions go to the server as they are, not to these methods", []string{
 		"annotations", "URL keys", "rights", "private seen"}},
 	{"the server assigns UIDs; IMAP has no way to request them", []string{"append with uids", "adopt uids"}},
