@@ -26,7 +26,7 @@ func (n *clusterStage) recordUpstreams(c *config.Config) (*routed.Recorder, mail
 	open := func() (routed.EventStore, error) {
 		return sqlite.Open(context.Background(), sqlite.Options{
 			Dir:     eventQueueDir(c),
-			Log:     n.log,
+			Log:     n.log.With().Str("store", "event queue").Logger(), // its messages speak of mail
 			Reserve: -1, // the database has no mail
 			Readers: 1, ReaderCache: 256, WriterCache: 256,
 			FeedRetention: time.Hour, FeedSize: 16 << 20, // only durable groups read this feed
