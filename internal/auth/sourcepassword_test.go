@@ -41,6 +41,30 @@ func TestAppPasswordFollowsSource(t *testing.T) {
 	}
 }
 
+// TestEndedAppPasswordOfLeaver: the answer must not tell such a user to create a new one.
+func TestEndedAppPasswordOfLeaver(t *testing.T) {
+	for name, user := range map[string]mailbox.User{
+		"disabled": {Disabled: true},
+		"locked":   {Password: mailbox.LockMark},
+	} {
+		synctest.Test(t, func(t *testing.T) {
+			a, sources := newSourceAuth(t, new(bytes.Buffer))
+			password, hash := AppPasswordFrom("secret")
+			p := mailbox.AppPassword{Hash: hash}
+			p.SourceHash, _ = a.o.Hasher.HashSource(t.Context(), SourcePassword{Source: "staff", Confirmed: true, Digest: "first"})
+			sources.user.AppPasswords = []mailbox.AppPassword{p}
+			sources.user.Disabled = user.Disabled
+			sources.user.Password = user.Password
+			sources.password = SourcePassword{Source: "staff", Confirmed: true, Digest: "second"}
+			sources.remembered = sources.password
+			_, err := a.Login(t.Context(), testRemote, "alice", password)
+			if !errors.Is(err, ErrDisabled) {
+				t.Errorf("%s: %v, want %v", name, err, ErrDisabled)
+			}
+		})
+	}
+}
+
 func TestSelfServicePasswordDuringReset(t *testing.T) {
 	s := newTestServer(t, nil)
 	read := s.store.users[s.alice.Name]

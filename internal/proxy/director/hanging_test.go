@@ -2,6 +2,7 @@ package director
 
 import (
 	"context"
+	"slices"
 	"testing"
 	"time"
 
@@ -102,6 +103,21 @@ func TestNoFailoverToHangingServer(t *testing.T) {
 				}
 			})
 		})
+	}
+}
+
+func TestWithoutHanging(t *testing.T) {
+	working := choice{server: &server{id: "working"}}
+	hanging := choice{server: &server{id: "hanging", hangs: true}}
+	chosen := choice{server: &server{id: "chosen", hangs: true}, chosen: true}
+	for name, tt := range map[string]struct{ list, want []choice }{
+		"another server works":        {[]choice{hanging, working}, []choice{working}},
+		"all servers hang":            {[]choice{hanging}, []choice{hanging}},
+		"an administrator has chosen": {[]choice{chosen, hanging, working}, []choice{chosen, working}},
+	} {
+		if got := withoutHanging(tt.list); !slices.Equal(got, tt.want) {
+			t.Errorf("%s: got %v, want %v", name, got, tt.want)
+		}
 	}
 }
 
