@@ -27,7 +27,7 @@ func (n *clusterStage) recordUpstreams(c *config.Config) (*routed.Recorder, mail
 		return sqlite.Open(context.Background(), sqlite.Options{
 			Dir:     eventQueueDir(c),
 			Log:     n.log.With().Str("store", "event queue").Logger(), // its messages speak of mail
-			Reserve: -1, // the database has no mail
+			Reserve: -1,                                                // the database has no mail
 			Readers: 1, ReaderCache: 256, WriterCache: 256,
 			FeedRetention: time.Hour, FeedSize: 16 << 20, // only durable groups read this feed
 			CheckpointSize: 2 << 20,
