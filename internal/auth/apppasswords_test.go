@@ -93,6 +93,7 @@ func TestAppPasswords(t *testing.T) {
 		"no name":       {second(s.AddAppPassword(t.Context(), "alice", mailbox.AppPassword{Name: " "})), mailbox.Cannot},
 		"taken":         {second(s.AddAppPassword(t.Context(), "alice", mailbox.AppPassword{Name: "Printer"})), mailbox.AlreadyExists},
 		"bad protocol":  {second(s.AddAppPassword(t.Context(), "alice", mailbox.AppPassword{Name: "x", Protocols: []string{"pop3"}})), mailbox.Cannot},
+		"read and send": {second(s.AddAppPassword(t.Context(), "alice", mailbox.AppPassword{Name: "x", Protocols: []string{ProtocolIMAPRead, ProtocolSMTP}})), mailbox.Cannot},
 		"nobody":        {second(s.AddAppPassword(t.Context(), "bob", mailbox.AppPassword{Name: "x"})), mailbox.NonExistent},
 	} {
 		if mailbox.KindOf(c.err) != c.want {

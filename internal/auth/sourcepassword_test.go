@@ -2,6 +2,7 @@ package auth
 
 import (
 	"bytes"
+	"context"
 	"errors"
 	"testing"
 	"testing/synctest"
@@ -62,6 +63,23 @@ func TestEndedAppPasswordOfLeaver(t *testing.T) {
 				t.Errorf("%s: %v, want %v", name, err, ErrDisabled)
 			}
 		})
+	}
+}
+
+// failingSources count their lookups.
+type failingSources struct{ lookups int }
+
+func (f *failingSources) PasswordOf(context.Context, string, bool) (SourcePassword, error) {
+	f.lookups++
+	return SourcePassword{Source: "staff"}, context.DeadlineExceeded
+}
+
+// TestFailedSourceIsAskedOnce: a login would otherwise wait for two timeouts.
+func TestFailedSourceIsAskedOnce(t *testing.T) {
+	var sources failingSources
+	_, err := new(Hasher).CompareSource(t.Context(), &sources, "alice", "hash")
+	if !errors.Is(err, context.DeadlineExceeded) || sources.lookups != 1 {
+		t.Errorf("%v, after %d lookups", err, sources.lookups)
 	}
 }
 

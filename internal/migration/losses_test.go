@@ -63,3 +63,13 @@ func TestPatternsOfNamespaces(t *testing.T) {
 		t.Errorf("got %q, want %q", got, want)
 	}
 }
+
+func TestNoAdviceWithoutSharedFolders(t *testing.T) {
+	s := newScriptedRun(t)
+	s.DryRun = true
+	s.Config.Upstreams[1].Servers = []string{s.plan.Target.Address}
+	s.migrate()
+	if strings.Contains(s.said.String(), "keep_together") {
+		t.Errorf("got\n%s", &s.said)
+	}
+}

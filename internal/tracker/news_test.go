@@ -39,8 +39,26 @@ func TestOwnChanges(t *testing.T) {
 	}
 }
 
+// TestFlushExpunges: nothing of an earlier Update is reported again.
+func TestFlushExpunges(t *testing.T) {
+	inScene(t, func(s *scene) {
+		s.send(s.store.expunge(1, 3))
+		u := Update{Expunged: []uint32{9}, ExistsChanged: true}
+		s.v.FlushExpunges(imap.UIDSetNum(3), &u)
+		s.want("expunged", fmt.Sprint(u.Expunged), "[3]")
+		s.want("EXISTS", u.ExistsChanged, false)
+		s.want("the other expunge", fmt.Sprint(s.flush().Expunged), "[1]")
+	})
+}
+
 func TestNews(t *testing.T) {
 	inScenes(t, map[string]func(*scene){
+		"a suppressed Change after another": func(s *scene) {
+			s.flag("$Work", 1)
+			s.v.Suppress(s.flag("$Work", 2).ModSeq)
+			s.want("ExpungedHere", s.v.ExpungedHere(), false)
+			s.want("flags", len(s.flush().Flags), 1)
+		},
 		"a keyword of a suppressed Change": func(s *scene) {
 			s.v.Suppress(s.flag("$Work", 1).ModSeq)
 			s.want("ExpungedHere", s.v.ExpungedHere(), false)

@@ -128,3 +128,21 @@ func TestSessionOfStayIsNotEnded(t *testing.T) {
 		}
 	})
 }
+
+// TestSessionOfStayMayDownloadAgain: it has joined late, when the time for downloads was already up.
+func TestSessionOfStayMayDownloadAgain(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		s := newSession(Running | Writing)
+		stay := NewStay()
+		NewPlan(PoolMove, Options{Grace: time.Minute}).AddRelocatable(s, stay)
+		pass(MinTime + time.Second)
+		if !s.work.DownloadsEnd() {
+			t.Fatal("the time for downloads is not up")
+		}
+		s.work.Set(Waiting)
+		pass(2 * IdleAfter)
+		if !stay.Has(s) || s.work.DownloadsEnd() {
+			t.Errorf("has joined: %t; downloads end: %t", stay.Has(s), s.work.DownloadsEnd())
+		}
+	})
+}

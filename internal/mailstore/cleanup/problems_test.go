@@ -76,6 +76,12 @@ func TestWhatTheOperatorSees(t *testing.T) {
 			s.claim(owner)
 			s.wantProblems()
 		},
+		"a lost marker": func(s *site) {
+			s.NoteLostMarker("starling-store")
+			s.wantProblems("has lost the store's marker, starling-store")
+			s.claim(owner)
+			s.wantProblems()
+		},
 		"an older copy of the directory": func(s *site) {
 			s.NoteOutdated(s.records.record)
 			s.claim(History{Store: "b"})

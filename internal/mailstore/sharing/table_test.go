@@ -193,6 +193,7 @@ func TestTableReplace(t *testing.T) {
 			for _, n := range changed {
 				byMailbox.groups.own(byMailbox, account(n))[account(n)] = table.groups.get(account(n))
 			}
+			first, firstWas := byMailbox, describe(byMailbox)
 			for _, n := range changed {
 				for _, box := range rapid.Permutation([]byte{0, 1, 2}).Draw(t, "order") {
 					id := mailbox.ID{byte(n), box}
@@ -206,7 +207,7 @@ func TestTableReplace(t *testing.T) {
 			if got, want := describe(table), describe(NewTable(all)); !slices.Equal(got, want) {
 				t.Fatalf("after a change of %v:\n%v\nwant:\n%v", ids, got, want)
 			}
-			if !slices.Equal(describe(before), was) {
+			if !slices.Equal(describe(before), was) || !slices.Equal(describe(first), firstWas) {
 				t.Fatal("the table before the change is different now")
 			}
 		}

@@ -106,6 +106,36 @@ func TestNoFailoverToHangingServer(t *testing.T) {
 	}
 }
 
+// TestOneAccountIsNoHang: several nodes can report the same account, and all nodes must name the same ones.
+func TestOneAccountIsNoHang(t *testing.T) {
+	for _, tt := range []struct{ reported, want []uint64 }{
+		{[]uint64{7, 7, 7}, []uint64{7}},
+		{[]uint64{7, 3, 7}, []uint64{3, 7}},
+		{[]uint64{9, 7, 3}, []uint64{3, 7}},
+	} {
+		if got := firstStalled(slices.Clone(tt.reported)); !slices.Equal(got, tt.want) {
+			t.Errorf("%d: got %d, want %d", tt.reported, got, tt.want)
+		}
+	}
+}
+
+// TestLongHangEndsLate: no report of another node is needed for that.
+func TestLongHangEndsLate(t *testing.T) {
+	inBubble(t, 0, func(t *testing.T, _ *network) {
+		d := new(Director)
+		s := &server{lastLongHang: time.Now()}
+		d.updateHang(s, false)
+		if !s.hangs {
+			t.Error("the server does not count as hanging while its processes resume")
+		}
+		elapse(resumeSpread)
+		d.updateHang(s, false)
+		if s.hangs {
+			t.Error("the server still counts as hanging")
+		}
+	})
+}
+
 func TestWithoutHanging(t *testing.T) {
 	working := choice{server: &server{id: "working"}}
 	hanging := choice{server: &server{id: "hanging", hangs: true}}
@@ -284,6 +314,13 @@ func TestWorkThatHangsDuringFailover(t *testing.T) {
 		}
 		timeOutCommand(d.healthOf("a"), "ada")
 		h.Release()
+		d.mu.Lock()
+		a := d.serverNamed("pool/a")
+		d.sumUnanswered(a) // a report of another node can come before this node reads its own work again
+		d.mu.Unlock()
+		if users, _ := d.Unanswered("pool/a"); users != 1 {
+			t.Errorf("operators see %d users with unanswered work", users)
+		}
 		for _, node := range nodes {
 			if got := holdWithin(t, 2*movePause, node, "ada").Address(); got != "a" {
 				t.Errorf("%s gives ada the server %s", node.self, got)

@@ -57,3 +57,46 @@ func TestObserverSeesEachCommandOnce(t *testing.T) {
 		t.Errorf("got the results %q, want %q", &o.results, want)
 	}
 }
+
+// A gatekeeper is an Observer that admits APPEND only if it is open, and keeps the last result.
+type gatekeeper struct {
+	recorder
+	open bool
+	last Result
+}
+
+func (o *gatekeeper) Admits(name string) bool { return o.open || name != "APPEND" }
+func (o *gatekeeper) Completed(r Result)      { o.last = r }
+
+func TestCommandWaitsForAdmission(t *testing.T) {
+	const admitted, held = "a NOOP\r\n", "b APPEND x {2+}\r\nhi\r\nc NOOP\r\n"
+	var m Machine
+	var o gatekeeper
+	m.Begin(&o, &Login{})
+	out, err := m.FromClient(nil, []byte(admitted+held))
+	if string(out) != admitted || err != nil || !m.Holds() {
+		t.Fatalf("the backend gets %q, %v; input is held: %t", out, err, m.Holds())
+	}
+	o.open = true
+	out, err = m.FromClient(nil, nil)
+	if string(out) != held || err != nil || m.Holds() {
+		t.Errorf("after the admission, the backend gets %q, %v; input is held: %t", out, err, m.Holds())
+	}
+}
+
+func TestResultHasUIDValidityOfInbox(t *testing.T) {
+	for name, want := range map[string]uint32{"inbox": 7, "Sent": 0} {
+		var m Machine
+		var o gatekeeper
+		m.Begin(&o, &Login{})
+		if _, err := m.FromClient(nil, []byte("a SELECT "+name+"\r\n")); err != nil {
+			t.Fatal(err)
+		}
+		if _, err := m.FromBackend(nil, []byte("* OK [UIDVALIDITY 7] x\r\na OK\r\n")); err != nil {
+			t.Fatal(err)
+		}
+		if o.last.InboxValidity != want {
+			t.Errorf("%s: got %+v, want the UIDVALIDITY %d", name, o.last, want)
+		}
+	}
+}

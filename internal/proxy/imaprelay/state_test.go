@@ -117,6 +117,7 @@ func TestStates(t *testing.T) {
 		"a command of the node":      {script{"C a COMPRESS DEFLATE\r\n"}, "Answered Holds OwnCommandDue Quiet"},
 		"the same after Stop":        {script{"STOP", "C a COMPRESS DEFLATE\r\n"}, "Answered Holds Quiet"},
 		"the node's Apple push":      {script{"PUSH", "C a XAPPLEPUSHSERVICE\r\n"}, "Answered Holds OwnCommandDue Quiet"},
+		"its turn has come":          {script{"C a NOOP\r\nb COMPRESS DEFLATE\r\n", "S a OK\r\n"}, "Answered CommandsDue Holds OwnCommandDue Quiet"},
 		"another command beside it":  {script{"PUSH", "C a NOOP\r\n"}, waiting},
 		"the barrier":                {inStrict.then(inDoubt...).then("C c"), "Answered AwaitsBackend Holds Quiet"},
 		"IDLE":                       {inIdle, idling},
@@ -230,5 +231,12 @@ func TestResponsesAreNotCopied(t *testing.T) {
 	out := make([]byte, 0, len(in))
 	if n := testing.AllocsPerRun(10, func() { m.FromBackend(out, in) }); n != 0 {
 		t.Errorf("got %v allocations, want none", n)
+	}
+}
+
+func TestIdleSessionKeepsNoCommands(t *testing.T) {
+	m, _, _ := script{"C a NOOP\r\nb NOOP\r\n", "S a OK\r\nb OK\r\n"}.run(t)
+	if cap(m.pending) > 0 {
+		t.Errorf("the Machine has room for %d commands", cap(m.pending))
 	}
 }

@@ -89,6 +89,18 @@ func TestChangesAreWrites(t *testing.T) {
 	}
 }
 
+// TestWriteRunsUntilItEnds: the answer to an earlier pipelined command does not end it.
+func TestWriteRunsUntilItEnds(t *testing.T) {
+	l := &link{Session: &Session{client: new(client)}}
+	l.answered.Store(time.Now().UnixNano())
+	if err := l.beginWrite(); err != nil {
+		t.Fatal(err)
+	}
+	if got, want := l.client.work.Activity(), ending.Writing|ending.Running; got != want {
+		t.Errorf("got the activity %b, want %b", got, want)
+	}
+}
+
 // A plannedWork lets a Plan change the state of a client that has no connection.
 type plannedWork struct{ work *ending.Work }
 

@@ -26,6 +26,8 @@ func TestRun(t *testing.T) {
 	}{
 		"all are refused":              {numbered("unknown", 50), "", false, maxRefusals, maxRefusals},
 		"a recipient is known":         {"unknown1 unknown2 known", "", true, 0, 3},
+		"the first one is known":       {"known unknown1 unknown2", "unknown3", true, 0, 1},
+		"one place is left":            {numbered("unknown", 50), "unknownA unknownB", false, maxRefusals - 2, maxRefusals},
 		"a connected user is known":    {numbered("unknown", 50), "known", true, 0, 8},
 		"connected users do not count": {"unknown1", "unknown2 unknown3", false, 1, 3},
 		"no greeting":                  {"unknown1 unknown2 silent", "known", false, 0, 3},

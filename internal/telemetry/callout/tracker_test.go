@@ -41,7 +41,8 @@ func withCallout(t *testing.T, test func(*testing.T, *Tracker, *memoryStore)) {
 // TestStep checks the invariant of state with random events.
 func TestStep(t *testing.T) {
 	foreign := Result{Refused: names, Missing: names[:1], Err: errUnknown}
-	results := []Result{{}, {Accepted: true}, outage, foreign}
+	smallest := Result{Refused: names[:MinRefused], Missing: names[:MinRefused], Err: errUnknown}
+	results := []Result{{}, {Accepted: true}, outage, foreign, smallest}
 	events := []event{tick{}, tick{}, requested{Interval}, returned{}, userRefused{}, delivered{}}
 	r := rand.New(rand.NewPCG(1, 2))
 	now := time.Unix(1e9, 0)
@@ -169,4 +170,18 @@ func TestOrderOfCandidates(t *testing.T) {
 			t.Errorf("got %v, want %v", got, want)
 		}
 	})
+}
+
+func TestSpread(t *testing.T) {
+	var list []Candidate
+	for minute := range 11 {
+		list = append(list, Candidate{Delivered: time.Unix(int64(minute)*60, 0)})
+	}
+	var got []int64
+	for _, c := range spread(list) {
+		got = append(got, c.Delivered.Unix()/60)
+	}
+	if want := []int64{10, 9, 8, 0, 2, 4, 6, 1, 3, 5, 7}; !slices.Equal(got, want) {
+		t.Errorf("got the minutes %d, want %d", got, want)
+	}
 }
