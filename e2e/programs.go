@@ -52,9 +52,9 @@ func Need(t *testing.T, tools ...string) {
 			continue
 		}
 		if Strict() {
-			t.Fatalf("%s is not installed: run scripts/install-test-packages", tool)
+			t.Fatalf("%s is not installed: see .ci/run in CONTRIBUTING.md", tool)
 		}
-		t.Skipf("%s is not installed (make packages installs it)", tool)
+		t.Skipf("%s is not installed: see .ci/run in CONTRIBUTING.md", tool)
 	}
 }
 

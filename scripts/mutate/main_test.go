@@ -161,7 +161,7 @@ func TestVerdicts(t *testing.T) {
 		t.Fatal(err)
 	}
 	t.Chdir(dir)
-	files := map[string]string{"go.mod": "module example\ngo 1.26\n", "abs.go": exampleSource, "abs_test.go": exampleTest}
+	files := map[string]string{"go.mod": "module example\ngo 1.27\n", "abs.go": exampleSource, "abs_test.go": exampleTest}
 	for name, content := range files {
 		if err := os.WriteFile(name, []byte(content), 0o600); err != nil {
 			t.Fatal(err)
