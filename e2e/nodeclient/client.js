@@ -4,8 +4,11 @@
 
 const assert = require('node:assert/strict');
 const { once } = require('node:events');
-const { promisify } = require('node:util');
+const util = require('node:util');
 const { ImapFlow } = require('imapflow');
+
+// node-imap needs this function for the date of an APPEND, and Node.js no longer has it.
+util.isDate = util.types.isDate;
 const Imap = require('imap');
 
 const [host, port, user, password] = process.argv.slice(2);
@@ -16,7 +19,7 @@ async function withNodeImap() {
   const imap = new Imap({ host, port: Number(port), user, password });
   imap.connect();
   await once(imap, 'ready');
-  const call = (name, ...args) => promisify(imap[name]).apply(imap, args);
+  const call = (name, ...args) => util.promisify(imap[name]).apply(imap, args);
 
   await call('addBox', folder);
   // node-imap writes the first nine days of a month with one digit.
