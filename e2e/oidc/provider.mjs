@@ -9,7 +9,7 @@ const day = 24 * 60 * 60;
 
 const signsUsersIn = {
   application_type: 'native', // any port in the redirect URI
-  redirect_uris: ['http://127.0.0.1/'],
+  redirect_uris: ['http://127.0.0.1'],
   grant_types: ['authorization_code', 'refresh_token', 'urn:ietf:params:oauth:grant-type:device_code'],
 };
 

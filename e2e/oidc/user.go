@@ -81,7 +81,7 @@ func (p *Provider) SignIn(user string) *oauth2.Token {
 	config := oauth2.Config{
 		ClientID:    ClientID,
 		Endpoint:    oauth2.Endpoint{AuthURL: p.Issuer + "/auth", TokenURL: p.TokenURL, AuthStyle: oauth2.AuthStyleInParams},
-		RedirectURL: "http://127.0.0.1/",
+		RedirectURL: "http://127.0.0.1",
 		Scopes:      strings.Fields(Scope),
 	}
 	verifier := oauth2.GenerateVerifier()
