@@ -39,7 +39,11 @@ func (s *accountReadCounter) ACLOf(ctx context.Context, accounts []mailbox.Accou
 // TestCommandsForEachFolder: commands that clients repeat for every folder do not read the whole account.
 func TestCommandsForEachFolder(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		store, connect := startCountingServer(t)
+		store := &accountReadCounter{}
+		connect := startSharingServer(t, func(inner mailstore.Store) mailstore.Store {
+			store.Store = inner
+			return store
+		})
 		alice, bob, listener := connect("alice"), connect("bob"), connect("alice")
 		run := func(c *imaptest.Conn, command string) string {
 			c.Send("a " + command + "\r\n")
@@ -75,20 +79,21 @@ func TestCommandsForEachFolder(t *testing.T) {
 	})
 }
 
-// startCountingServer starts a server with the users alice and bob. connect logs one of them in.
-func startCountingServer(t *testing.T) (store *accountReadCounter, connect func(user string) *imaptest.Conn) {
+// startSharingServer starts a server with the users alice and bob, and with the store that wrap returns.
+// connect logs one of the users in.
+func startSharingServer(t *testing.T, wrap func(mailstore.Store) mailstore.Store) (connect func(user string) *imaptest.Conn) {
 	must := func(err error) {
 		if err != nil {
 			t.Fatal(err)
 		}
 	}
 	bus := eventbus.New(eventbus.Options{Log: zerolog.Nop()})
-	store = new(accountReadCounter)
-	watcher := sharing.Watch(store, zerolog.Nop())
-	store.Store = memory.New(memory.Options{}).Open(memory.Node{Publish: func(events []mailbox.Event) {
+	var watcher *sharing.Watcher
+	store := wrap(memory.New(memory.Options{}).Open(memory.Node{Publish: func(events []mailbox.Event) {
 		watcher.OnEvents(events)
 		bus.Publish(events)
-	}})
+	}}))
+	watcher = sharing.Watch(store, zerolog.Nop())
 	for _, name := range []string{"alice", "bob"} {
 		_, err := store.AddUser(t.Context(), mailbox.User{Name: name}, nil)
 		must(err)
@@ -108,7 +113,7 @@ func startCountingServer(t *testing.T) (store *accountReadCounter, connect func(
 		must(bus.Close(context.Background()))
 		must(store.Close())
 	})
-	return store, func(user string) *imaptest.Conn {
+	return func(user string) *imaptest.Conn {
 		c := ln.Connect()
 		c.Send("a LOGIN " + user + " secret\r\n")
 		synctest.Wait()

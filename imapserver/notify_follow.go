@@ -47,8 +47,6 @@ type follower struct {
 	reported map[string]bool
 	// onUpstream means that the store reports the mailboxes that have changed.
 	onUpstream bool
-	// newRights is set by the event of changed rights, which may come before the new rights.
-	newRights bool
 }
 
 // newFollower returns a follower without mailboxes.
@@ -150,10 +148,6 @@ func (f *follower) handle(events []mailbox.Event) error {
 			}
 		case mailbox.EventRenamed, mailbox.EventUIDValidityChanged:
 			f.stale, news = true, true
-		case mailbox.EventACLChanged:
-			if e.Account != f.account || e.Mailbox.IsZero() { // an owner's rights never change
-				f.stale, f.newRights, news = true, true, true
-			}
 		case mailbox.EventMetadataChanged:
 			news = f.entriesChanged(e) || news
 		}

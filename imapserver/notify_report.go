@@ -136,14 +136,13 @@ func (rp reporter) listen(f *follower) {
 }
 
 // checkRights is called after the rights or the names of any users have changed. It makes the
-// connection read the list of mailboxes again, but only if the change may concern this user.
+// connection read the list of mailboxes again, but only if the change may concern this user. The
+// events of changed rights cannot tell that, because they arrive before the table has the change.
 func (rp reporter) checkRights(f *follower) {
+	earlier := f.rights
 	f.rights = rp.access.shared()
-	f.mu.Lock()
-	concerned := f.newRights
-	f.newRights = false
-	f.mu.Unlock()
-	if concerned || !slices.Equal(rp.access.owners(), f.owners) {
+	sameOwners := slices.Equal(rp.access.owners(), f.owners)
+	if !sameOwners || f.rights.ChangedFor(rp.user.Account, f.owners, earlier) {
 		f.expire()
 	}
 }

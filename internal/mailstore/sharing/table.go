@@ -297,6 +297,22 @@ func (t *Table) Owners(u User) []Owner {
 	return list
 }
 
+// ChangedFor reports whether the rights of a user on the mailboxes of these owners may have changed
+// since an earlier Table.
+func (t *Table) ChangedFor(user mailbox.AccountID, owners []Owner, earlier *Table) bool {
+	if !slices.Equal(t.groups.get(user), earlier.groups.get(user)) {
+		return true
+	}
+	return slices.ContainsFunc(owners, func(o Owner) bool {
+		return !isSameSlice(t.given.get(o.Account), earlier.given.get(o.Account))
+	})
+}
+
+// isSameSlice compares no elements: each change gives an owner a new slice, also if it undoes another.
+func isSameSlice(a, b []mailbox.Grant) bool {
+	return len(a) == len(b) && (len(a) == 0 || &a[0] == &b[0])
+}
+
 // Offers returns the other users on whose mailboxes the user has rights other than p, sorted by
 // name. The user sees their mailboxes unless the user has declined the owner, or must accept the
 // owner first. That is so if only users have given the rights, from another domain or without

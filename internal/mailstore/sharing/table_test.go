@@ -113,6 +113,37 @@ func TestLeavingTheLastGroup(t *testing.T) {
 	}
 }
 
+func TestChangedFor(t *testing.T) {
+	alice, bob, carol := mailbox.AccountID{1}, mailbox.AccountID{2}, mailbox.AccountID{3}
+	work, plans := mailbox.ID{1}, mailbox.ID{2}
+	forBob := func(owner mailbox.AccountID, box mailbox.ID) []mailbox.Grant {
+		to := mailbox.Grantee{User: bob}
+		return []mailbox.Grant{{Mailbox: box, Owner: owner, OwnerName: "owner", To: to, ToName: "bob", Rights: mailbox.RightRead}}
+	}
+	earlier := NewTable(mailbox.ACL{Grants: forBob(alice, work)})
+	join := func(user mailbox.AccountID) *Table {
+		return earlier.replace([]mailbox.AccountID{user}, mailbox.ACL{Members: []mailbox.Member{{Group: "$team", User: user}}})
+	}
+	added := earlier.replaceMailbox(alice, plans, forBob(alice, plans))
+	for _, c := range []struct {
+		name  string
+		table *Table
+		want  bool
+	}{
+		{"no change", earlier, false},
+		{"a new right", added, true},
+		{"a right that has come and gone", added.replaceMailbox(alice, plans, nil), true},
+		{"a revoked right", earlier.replaceMailbox(alice, work, nil), true},
+		{"a right from another owner", earlier.replaceMailbox(carol, plans, forBob(carol, plans)), false},
+		{"the user's new group", join(bob), true},
+		{"another user's new group", join(carol), false},
+	} {
+		if got := c.table.ChangedFor(bob, []Owner{{Account: alice}}, earlier); got != c.want {
+			t.Errorf("%s: got %v", c.name, got)
+		}
+	}
+}
+
 // TestTableKeepsNoEarlierTable: each new account and each change of rights makes a table.
 func TestTableKeepsNoEarlierTable(t *testing.T) {
 	table := NewTable(mailbox.ACL{})
