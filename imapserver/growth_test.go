@@ -2,6 +2,7 @@ package imapserver_test
 
 import (
 	"context"
+	"fmt"
 	"strings"
 	"sync/atomic"
 	"testing"
@@ -77,6 +78,65 @@ func TestCommandsForEachFolder(t *testing.T) {
 			}
 		}
 	})
+}
+
+// A slowListStore needs listTime to list an account, and counts these calls.
+type slowListStore struct{ accountReadCounter }
+
+const listTime = 10 * time.Millisecond
+
+func (s *slowListStore) List(ctx context.Context, account mailbox.AccountID) ([]mailstore.Info, error) {
+	defer time.Sleep(listTime) // fake time; changes meanwhile are not in the result
+	return s.accountReadCounter.List(ctx, account)
+}
+
+// TestNotifyThrottlesListings: a series of changes that each need a listing keeps no client listing all the time.
+// The client still learns of the first change at once, and of the last one.
+func TestNotifyThrottlesListings(t *testing.T) {
+	const folders, interval = 200, 5 * time.Millisecond
+	for _, c := range []struct{ listener, command, notified string }{
+		{"alice", "RENAME f%[1]d g%[1]d", `"g%d"`},
+		{"bob", "SETACL f%d bob lr", `"Other Users/alice/f%d"`},
+	} {
+		synctest.Test(t, func(t *testing.T) {
+			store := &slowListStore{}
+			connect := startSharingServer(t, func(inner mailstore.Store) mailstore.Store {
+				store.Store = inner
+				return store
+			})
+			owner, listener := connect("alice"), connect(c.listener)
+			for i := range folders {
+				owner.Send(fmt.Sprintf("a CREATE f%d\r\n", i))
+			}
+			synctest.Wait()
+			listener.Send("a NOTIFY SET (personal (MailboxName)) (subtree \"Other Users\" (MailboxName))\r\n")
+			time.Sleep(time.Second)
+			listener.Received()
+
+			owner.Send("a " + fmt.Sprintf(c.command, 0) + "\r\n")
+			time.Sleep(3 * listTime)
+			if got := listener.Received(); !strings.Contains(got, fmt.Sprintf(c.notified, 0)) {
+				t.Errorf("%s: the first change is late: %q", c.command, got)
+			}
+
+			store.reads.Store(0)
+			for i := 1; i < folders; i++ {
+				owner.Send("a " + fmt.Sprintf(c.command, i) + "\r\n")
+				time.Sleep(interval)
+			}
+			time.Sleep(20 * listTime)
+			got := listener.Received()
+			for i := 1; i < folders; i++ {
+				if !strings.Contains(got, fmt.Sprintf(c.notified, i)) {
+					t.Fatalf("%s: change %d is missing", c.command, i)
+				}
+			}
+			listing := time.Duration(store.reads.Load()) * listTime
+			if total := folders * interval; listing > total/4 {
+				t.Errorf("%s: listings took %v of %v", c.command, listing, total)
+			}
+		})
+	}
 }
 
 // startSharingServer starts a server with the users alice and bob, and with the store that wrap returns.

@@ -34,6 +34,7 @@ type follower struct {
 	poll         *time.Timer
 	pollInterval time.Duration
 	stopWatching func() // see watchUpstream; may be nil
+	throttle     listingThrottle
 
 	mu      sync.Mutex
 	stale   bool            // the list of mailboxes must be read again
@@ -68,6 +69,7 @@ func newFollower(account mailbox.AccountID, groups []imapwire.EventGroup, wake f
 // stop ends the notifications.
 func (f *follower) stop() {
 	f.registration.Close()
+	f.throttle.stop()
 	if f.poll != nil {
 		f.poll.Stop()
 	}
@@ -216,16 +218,21 @@ func (f *follower) expire() {
 	f.stale, f.reading = true, false
 }
 
-// begin reports whether the list of mailboxes must be read. The caller then reads it and calls the
-// method replace, or expire after an error.
-func (f *follower) begin() bool {
+// isStale reports whether the list of mailboxes must be read.
+func (f *follower) isStale() bool {
 	f.mu.Lock()
 	defer f.mu.Unlock()
-	f.reading, f.stale = f.stale, false
-	if f.reading {
-		f.staleNames = nil
-	}
-	return f.reading
+	return f.stale
+}
+
+// begin is called before the list of mailboxes is read. The caller then calls the method replace, or
+// expire after an error.
+func (f *follower) begin() {
+	f.mu.Lock()
+	defer f.mu.Unlock()
+	f.reading = true
+	f.stale = false
+	f.staleNames = nil
 }
 
 // start sets the first state of the mailboxes. If status is set, the client gets STATUS responses

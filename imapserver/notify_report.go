@@ -5,6 +5,7 @@ import (
 	"slices"
 	"sync"
 	"sync/atomic"
+	"time"
 
 	"github.com/emersion/go-imap/v2"
 
@@ -167,7 +168,12 @@ func (rp reporter) writeFollowed(f *follower) error {
 	if err := rp.writeLists(rp.readStaleNames(f)); err != nil {
 		return err
 	}
-	for f.begin() {
+	for f.isStale() {
+		if f.throttle.delay(f.wake) {
+			return nil // STATUS waits too, because the user may have lost the right to it
+		}
+		began := time.Now()
+		f.begin()
 		rp.listen(f)
 		names, err := rp.client.names(f.wanted&imapwire.MessageNew != 0)
 		if err == nil {
@@ -178,7 +184,11 @@ func (rp reporter) writeFollowed(f *follower) error {
 			rp.client.postpone(err, "changes of mailboxes cannot be sent to the client yet")
 			return nil
 		}
-		if err := rp.writeLists(f.replace(f.load(names, rp.access.readable), names)); err != nil {
+		responses := f.replace(f.load(names, rp.access.readable), names)
+		if !rp.account.onBackend() { // there a listing mostly waits for the network
+			f.throttle.record(time.Since(began))
+		}
+		if err := rp.writeLists(responses); err != nil {
 			return err
 		}
 	}
