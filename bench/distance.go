@@ -25,7 +25,9 @@ func distance(imapd string) []scene {
 			delay("append", "APPEND of 4 KB", "append -tls -mailbox new -size 4096"),
 			delay("pipefetch", "100 pipelined UID FETCH of 4 KB", "pipefetch"+filled),
 			delay("pipestore", "100 pipelined UID STORE", "pipestore"+filled),
-			delay("pipeappend", "100 pipelined APPEND of 4 KB to the selected mailbox", "pipeappend -tls -mailbox pushed -fill 1 -size 4096"),
+			// The time suffices to begin one pipeline. Later ones of a session are faster, because batches grow.
+			delay("pipeappend", "100 pipelined APPEND of 4 KB to the selected mailbox",
+				"pipeappend -tls -mailbox pushed -fill 1 -size 4096 -t 100ms"),
 		},
 	}}
 }
