@@ -83,17 +83,19 @@ func (r *runner) run(ctx context.Context, s scene) error {
 		return r.runInTurn(ctx, s)
 	}
 	if !s.fresh {
-		return r.with(ctx, s, s.peers, s.list)
+		return r.with(ctx, s, s.peers, s.list, newBarriers(1))
 	}
 	// Memory does not depend on the load of the machine, so these measurements run at the same time.
+	count := len(s.list) * len(s.peers)
+	together := newBarriers(count)
 	errs := make(chan error)
 	for _, m := range s.list {
 		for _, p := range s.peers {
-			go func() { errs <- r.with(ctx, s, []peer{p}, []measurement{m}) }()
+			go func() { errs <- r.with(ctx, s, []peer{p}, []measurement{m}, together) }()
 		}
 	}
 	var err error
-	for range len(s.list) * len(s.peers) {
+	for range count {
 		err = errors.Join(err, <-errs)
 	}
 	return err
@@ -105,17 +107,33 @@ func (r *runner) runInTurn(ctx context.Context, s scene) (err error) {
 	for range r.repeat {
 		for _, m := range s.list {
 			for _, p := range s.peers {
-				err = errors.Join(err, r.with(ctx, s, []peer{p}, []measurement{m}))
+				err = errors.Join(err, r.with(ctx, s, []peer{p}, []measurement{m}, newBarriers(1)))
 			}
 		}
 	}
 	return err
 }
 
+// barriers keep servers from starting or stopping while others are measured. Memory is counted as PSS,
+// which depends on the number of processes that share a program's pages.
+type barriers struct{ started, measured sync.WaitGroup }
+
+// newBarriers returns the barriers for this number of concurrent calls of with.
+func newBarriers(calls int) *barriers {
+	b := &barriers{}
+	b.started.Add(calls)
+	b.measured.Add(calls)
+	return b
+}
+
 // with starts the peers, takes the measurements and stops the peers.
-func (r *runner) with(ctx context.Context, s scene, peers []peer, list []measurement) (err error) {
+func (r *runner) with(ctx context.Context, s scene, peers []peer, list []measurement, b *barriers) (err error) {
 	behind, running, closers, err := r.start(ctx, s, peers)
+	b.started.Done()
+	b.started.Wait()
 	defer func() {
+		b.measured.Done()
+		b.measured.Wait()
 		for _, f := range slices.Backward(closers) {
 			err = errors.Join(err, f())
 		}
