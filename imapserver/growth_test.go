@@ -90,52 +90,99 @@ func (s *slowListStore) List(ctx context.Context, account mailbox.AccountID) ([]
 	return s.accountReadCounter.List(ctx, account)
 }
 
-// TestNotifyThrottlesListings: a series of changes that each need a listing keeps no client listing all the time.
-// The client still learns of the first change at once, and of the last one.
+// startSlowListings lets alice create the folders f0, f1 and so on, and a user's client ask for notifications.
+func startSlowListings(t *testing.T, folders int, user string) (store *slowListStore, alice, listener *imaptest.Conn) {
+	store = &slowListStore{}
+	connect := startSharingServer(t, func(inner mailstore.Store) mailstore.Store {
+		store.Store = inner
+		return store
+	})
+	alice, listener = connect("alice"), connect(user)
+	for i := range folders {
+		alice.Send(fmt.Sprintf("a CREATE f%d\r\n", i))
+	}
+	synctest.Wait()
+	const events = "(MessageNew MessageExpunge MailboxName)"
+	listener.Send("a NOTIFY SET (personal " + events + ") (subtree \"Other Users\" " + events + ")\r\n")
+	time.Sleep(time.Second)
+	listener.Received()
+	return store, alice, listener
+}
+
+// TestNotifyThrottlesListings: a series of SETACL keeps no guest's client listing all the time. The client still
+// learns of the first change at once, and of the last one.
 func TestNotifyThrottlesListings(t *testing.T) {
 	const folders, interval = 200, 5 * time.Millisecond
-	for _, c := range []struct{ listener, command, notified string }{
-		{"alice", "RENAME f%[1]d g%[1]d", `"g%d"`},
-		{"bob", "SETACL f%d bob lr", `"Other Users/alice/f%d"`},
-	} {
-		synctest.Test(t, func(t *testing.T) {
-			store := &slowListStore{}
-			connect := startSharingServer(t, func(inner mailstore.Store) mailstore.Store {
-				store.Store = inner
-				return store
-			})
-			owner, listener := connect("alice"), connect(c.listener)
-			for i := range folders {
-				owner.Send(fmt.Sprintf("a CREATE f%d\r\n", i))
-			}
-			synctest.Wait()
-			listener.Send("a NOTIFY SET (personal (MailboxName)) (subtree \"Other Users\" (MailboxName))\r\n")
-			time.Sleep(time.Second)
-			listener.Received()
+	synctest.Test(t, func(t *testing.T) {
+		store, alice, guest := startSlowListings(t, folders, "bob")
+		alice.Send("a SETACL f0 bob lr\r\n")
+		time.Sleep(3 * listTime)
+		if got := guest.Received(); !strings.Contains(got, `"Other Users/alice/f0"`) {
+			t.Errorf("the first change is late: %q", got)
+		}
 
-			owner.Send("a " + fmt.Sprintf(c.command, 0) + "\r\n")
-			time.Sleep(3 * listTime)
-			if got := listener.Received(); !strings.Contains(got, fmt.Sprintf(c.notified, 0)) {
-				t.Errorf("%s: the first change is late: %q", c.command, got)
+		store.reads.Store(0)
+		for i := 1; i < folders; i++ {
+			alice.Send(fmt.Sprintf("a SETACL f%d bob lr\r\n", i))
+			time.Sleep(interval)
+		}
+		time.Sleep(20 * listTime)
+		got := guest.Received()
+		for i := 1; i < folders; i++ {
+			if !strings.Contains(got, fmt.Sprintf(`"Other Users/alice/f%d"`, i)) {
+				t.Fatalf("change %d is missing", i)
 			}
+		}
+		listing := time.Duration(store.reads.Load()) * listTime
+		if total := folders * interval; listing > total/4 {
+			t.Errorf("listings took %v of %v", listing, total)
+		}
+	})
+}
 
-			store.reads.Store(0)
-			for i := 1; i < folders; i++ {
-				owner.Send("a " + fmt.Sprintf(c.command, i) + "\r\n")
-				time.Sleep(interval)
-			}
-			time.Sleep(20 * listTime)
-			got := listener.Received()
-			for i := 1; i < folders; i++ {
-				if !strings.Contains(got, fmt.Sprintf(c.notified, i)) {
-					t.Fatalf("%s: change %d is missing", c.command, i)
+// TestNotifyOfRenamesInSeries: each RENAME gets OLDNAME if there is time for a listing before the next one.
+func TestNotifyOfRenamesInSeries(t *testing.T) {
+	const folders = 10
+	synctest.Test(t, func(t *testing.T) {
+		_, alice, listener := startSlowListings(t, folders, "alice")
+		for i := range folders {
+			alice.Send(fmt.Sprintf("a RENAME f%[1]d g%[1]d\r\n", i))
+			time.Sleep(4 * listTime)
+		}
+		time.Sleep(time.Second)
+		if got := listener.Received(); strings.Count(got, "OLDNAME") != folders {
+			t.Errorf("got %q", got)
+		}
+	})
+}
+
+// TestNotifyOfMailDuringListing: mail counts whenever it arrives, also in a folder that was just renamed together
+// with others.
+func TestNotifyOfMailDuringListing(t *testing.T) {
+	const folders = 3
+	for renames := 1; renames <= folders; renames++ {
+		for after := listTime / 2; after < 4*listTime; after += listTime {
+			synctest.Test(t, func(t *testing.T) {
+				store, alice, listener := startSlowListings(t, folders, "alice")
+				user, err := store.User(t.Context(), "alice")
+				if err != nil {
+					t.Fatal(err)
 				}
-			}
-			listing := time.Duration(store.reads.Load()) * listTime
-			if total := folders * interval; listing > total/4 {
-				t.Errorf("%s: listings took %v of %v", c.command, listing, total)
-			}
-		})
+				for i := range renames {
+					if err := store.Rename(t.Context(), user.Account, fmt.Sprint("f", i), fmt.Sprint("g", i)); err != nil {
+						t.Fatal(err)
+					}
+					synctest.Wait() // the first listing begins
+				}
+				time.Sleep(after)
+				last := fmt.Sprint("g", renames-1)
+				alice.Send("a APPEND " + last + " {1+}\r\nx\r\n")
+				time.Sleep(time.Second)
+				if got := listener.Received(); !strings.Contains(got, `STATUS "`+last+`" (MESSAGES 1 `) {
+					t.Errorf("%d renames, mail after %v: %q", renames, after, got)
+				}
+			})
+		}
 	}
 }
 

@@ -121,6 +121,9 @@ func (f *follower) compare(old, now []followed, presentNames []listed) []imap.Li
 		case was == nil, was.name != k.name && !useOldName:
 			// A renamed mailbox stays in unmatched, so its old name is reported as deleted.
 			changes.createdOrDeleted(k.name)
+			if was != nil {
+				k.inherit(was)
+			}
 			replacesAnother := changes.old[k.name] != nil
 			if k.events&imapwire.MessageNew != 0 && (k.messages > 0 || replacesAnother) {
 				k.due = statusDue

@@ -48,6 +48,8 @@ type follower struct {
 	reported map[string]bool
 	// onUpstream means that the store reports the mailboxes that have changed.
 	onUpstream bool
+	// renamed means that a mailbox was renamed after the last listing had begun.
+	renamed bool
 }
 
 // newFollower returns a follower without mailboxes.
@@ -148,8 +150,16 @@ func (f *follower) handle(events []mailbox.Event) error {
 				f.expireName(e)
 				news = true
 			}
-		case mailbox.EventRenamed, mailbox.EventUIDValidityChanged:
+		case mailbox.EventRenamed:
+			f.renamed = true
 			f.stale, news = true, true
+		case mailbox.EventUIDValidityChanged:
+			f.stale, news = true, true
+		case mailbox.EventACLChanged:
+			// No STATUS is sent before the listing, in which the node usually learns of a revoked right.
+			if e.Account != f.account || e.Mailbox.IsZero() { // an owner's rights never change
+				f.stale, news = true, true
+			}
 		case mailbox.EventMetadataChanged:
 			news = f.entriesChanged(e) || news
 		}
@@ -225,6 +235,15 @@ func (f *follower) isStale() bool {
 	return f.stale
 }
 
+// mustWait reports whether the next listing is delayed. That after a RENAME never is: several renames in one
+// listing get no OLDNAME, so the client would drop its cache.
+func (f *follower) mustWait() bool {
+	f.mu.Lock()
+	renamed := f.renamed
+	f.mu.Unlock()
+	return !renamed && f.throttle.delay(f.wake)
+}
+
 // begin is called before the list of mailboxes is read. The caller then calls the method replace, or
 // expire after an error.
 func (f *follower) begin() {
@@ -232,6 +251,7 @@ func (f *follower) begin() {
 	defer f.mu.Unlock()
 	f.reading = true
 	f.stale = false
+	f.renamed = false
 	f.staleNames = nil
 }
 

@@ -169,7 +169,7 @@ func (rp reporter) writeFollowed(f *follower) error {
 		return err
 	}
 	for f.isStale() {
-		if f.throttle.delay(f.wake) {
+		if f.mustWait() {
 			return nil // STATUS waits too, because the user may have lost the right to it
 		}
 		began := time.Now()

@@ -10,7 +10,7 @@ const (
 )
 
 // A listingThrottle limits the share of its time in which a follower lists all mailboxes. Otherwise
-// a RENAME or SETACL for each folder would take a time that grows with the square of their number.
+// a SETACL for each folder would take a time that grows with the square of their number.
 // Only the owner of the connection uses it.
 type listingThrottle struct {
 	next  time.Time   // when the next listing may begin
