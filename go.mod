@@ -2,9 +2,6 @@ module github.com/starling-mail/starling
 
 go 1.27.0
 
-// Prefer X25519 to P-384 if a peer has no ML-KEM. P-384 triples the CPU time of a backend's handshake.
-godebug tlsdemote256ecc=0
-
 require (
 	github.com/BurntSushi/toml v1.6.0
 	github.com/SaveTheRbtz/zstd-seekable-format-go/pkg v0.10.0
