@@ -4,6 +4,7 @@ import (
 	"context"
 	"io"
 	"net"
+	"net/netip"
 	"path/filepath"
 	"strings"
 	"sync"
@@ -196,6 +197,7 @@ func serveOn(t *testing.T, ln net.Listener, change func(*Options)) *testServer {
 		t.Fatal(err)
 	}
 	o := Options{Store: store, Names: names, Hostname: "mx.example.org", TempDir: t.TempDir()}
+	o.Trusted = []netip.Prefix{netip.MustParsePrefix("127.0.0.0/8"), netip.MustParsePrefix("::1/128")}
 	if change != nil {
 		change(&o)
 	}

@@ -73,8 +73,8 @@ type Options struct {
 	Grace time.Duration
 
 	// Trusted are the addresses that may connect by TCP. Only trusted clients may connect, since
-	// they can deliver into any mailbox. Default: the loopback addresses. Unix sockets are
-	// protected by their file permissions.
+	// they can deliver into any mailbox. An empty list admits nobody. Unix sockets are protected by
+	// their file permissions.
 	Trusted []netip.Prefix
 	// TLS is offered by STARTTLS to clients on TCP, and never required. Nil: it is not offered.
 	TLS *tls.Config
@@ -140,9 +140,6 @@ func New(o Options) *Server {
 			u, err := o.Store.User(ctx, name)
 			return mailstore.Recipient{User: u}, err
 		}
-	}
-	if o.Trusted == nil {
-		o.Trusted = []netip.Prefix{netip.MustParsePrefix("127.0.0.0/8"), netip.MustParsePrefix("::1/128")}
 	}
 	return &Server{
 		o:        o,

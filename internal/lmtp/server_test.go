@@ -256,12 +256,13 @@ func TestConnectionLimit(t *testing.T) {
 }
 
 func TestTrustedAddresses(t *testing.T) {
-	for prefix, want := range map[string]string{"": "220 ", "127.0.0.0/8": "220 ", "192.0.2.0/24": "421 4.7.1 "} {
+	for prefix, want := range map[string]string{"": "421 4.7.1 ", "127.0.0.0/8": "220 ", "192.0.2.0/24": "421 4.7.1 "} {
 		ln, err := net.Listen("tcp", "127.0.0.1:0")
 		if err != nil {
 			t.Fatal(err)
 		}
 		s := serveOn(t, ln, func(o *Options) {
+			o.Trusted = nil
 			if prefix != "" {
 				o.Trusted = []netip.Prefix{netip.MustParsePrefix(prefix)}
 			}
