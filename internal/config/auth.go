@@ -84,15 +84,15 @@ const HashSCRAM = "scram-sha-256"
 type OAuth struct {
 	// The provider's URL, which must use HTTPS unless it is on this machine. Token logins are off
 	// while both this and `introspection` are empty.
-	Issuer string `toml:"issuer"`
+	Issuer string `toml:"issuer" empty:"widens"`
 	// A token must have one of these audiences in its `aud` claim. An empty list accepts any
 	// audience, but then `clients` must be set.
-	Audience []string `toml:"audience" empty:"all"`
+	Audience []string `toml:"audience" empty:"widens"`
 	// A token must have been issued to one of these clients, according to its `"azp"` or
 	// `"client_id"` claim. An empty list accepts any client, but then `audience` must be set.
-	Clients []string `toml:"clients" empty:"all"`
+	Clients []string `toml:"clients" empty:"widens"`
 	// A token must have all of these scopes.
-	Scopes []string `toml:"scopes"`
+	Scopes []string `toml:"scopes" empty:"widens"`
 	// The claim that contains the user's login name or alias.
 	UserClaim string `toml:"user_claim" default:"email"`
 	// Whether to accept email addresses that the provider reports as unverified, as authentik does
@@ -103,7 +103,7 @@ type OAuth struct {
 	// token.
 	EndAtExpiry bool `toml:"end_at_expiry" default:"true"`
 	// The URL at which the provider verifies tokens that are not signed (RFC 7662).
-	Introspection string `toml:"introspection"`
+	Introspection string `toml:"introspection" empty:"widens"`
 	// The client ID with which Starling authenticates at the `introspection` URL.
 	ClientID string `toml:"client_id"`
 	// The secret that belongs to `client_id`.
@@ -112,7 +112,7 @@ type OAuth struct {
 	CacheLife time.Duration `toml:"cache_life" default:"1m" min:"0s" max:"1h"`
 	// A PEM file with the CAs that are trusted to sign the provider's certificate. If it is empty,
 	// the system's CAs are used.
-	CAFile string `toml:"ca_file" path:"yes"`
+	CAFile string `toml:"ca_file" path:"yes" empty:"widens"`
 	// How long Starling waits for each request to the provider.
 	Timeout time.Duration `toml:"timeout" default:"5s" min:"100ms" max:"1m"`
 }

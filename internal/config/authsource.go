@@ -22,7 +22,7 @@ type AuthSource struct {
 	Kind string `toml:"kind" oneof:"ldap sql passwd-file http nginx" required:"yes"`
 	// Patterns for the login names that this source is asked about, such as `["*@example.org"]`. An
 	// empty list matches all names.
-	Users []string `toml:"users" empty:"all"` // see Wants
+	Users []string `toml:"users" empty:"widens"` // see Wants
 	// How long Starling waits for the source to answer.
 	Timeout time.Duration `toml:"timeout" default:"5s" min:"10ms" max:"1m"`
 	// How many requests may be sent to the source at the same time.
@@ -41,34 +41,34 @@ type AuthSource struct {
 	Insecure bool `toml:"insecure" kinds:"ldap http nginx"`
 	// A PEM file with the CAs that are trusted to sign the source's certificate. If it is empty,
 	// the system's CAs are used.
-	CAFile string `toml:"ca_file" kinds:"ldap http nginx" path:"yes"`
+	CAFile string `toml:"ca_file" kinds:"ldap http nginx" path:"yes" empty:"widens"`
 	// The account with which Starling searches for users. If it is empty, searches are anonymous.
 	BindDN string `toml:"bind_dn" kinds:"ldap"`
 	// The password of `bind_dn`.
 	BindPassword string `toml:"bind_password" kinds:"ldap" secret:"yes"`
 	// The entry below which Starling searches for users, such as `"ou=people,dc=example,dc=org"`.
-	Base string `toml:"base" kinds:"ldap"`
+	Base string `toml:"base" kinds:"ldap" empty:"widens"`
 	// The filter that finds a user, such as `"(mail={user})"`. It is required unless you set
 	// `user_dn`. `{user}` stands for the login name, `{local}` and `{domain}` for its parts, and
 	// `{protocol}` for imap, pop3, sieve, smtp or lmtp.
 	Filter string `toml:"filter" kinds:"ldap"`
 	// The attribute that contains the user's primary name. Set it if the filter also finds users by
 	// other names.
-	NameAttribute string `toml:"name_attribute" kinds:"ldap"`
+	NameAttribute string `toml:"name_attribute" kinds:"ldap" empty:"widens"`
 	// A template for each user's DN, such as `"uid={local},ou=people,dc=example,dc=org"`. Starling
 	// then binds as the user without searching first.
 	UserDN string `toml:"user_dn" kinds:"ldap"`
 	// The attribute that contains the user's backend, as `host` or `host:port`. A source for
 	// `upstream.lookup` needs it, unless the backend is a pool.
-	HostAttribute string `toml:"host_attribute" kinds:"ldap"`
+	HostAttribute string `toml:"host_attribute" kinds:"ldap" empty:"widens"`
 	// The attribute that contains the port of the user's backend. If it is empty, the settings in
 	// `[[upstream]]` apply.
 	PortAttribute string `toml:"port_attribute" kinds:"ldap"`
 	// The attribute that says how to encrypt connections to the user's backend, with the values of
 	// `upstream.tls`. If it is empty, that setting applies.
-	TLSAttribute string `toml:"tls_attribute" kinds:"ldap"`
+	TLSAttribute string `toml:"tls_attribute" kinds:"ldap" empty:"widens"`
 	// The attribute that contains the user's login name at the backend, if that name is different.
-	UserAttribute string `toml:"user_attribute" kinds:"ldap"`
+	UserAttribute string `toml:"user_attribute" kinds:"ldap" empty:"widens"`
 	// Whether a lookup leaves it to the backend to verify the password, instead of the directory.
 	NoPassword bool `toml:"nopassword" kinds:"ldap"`
 	// The database, which an SQL source requires. Use a `postgres://` URL, a `mysql://` URL for
@@ -85,7 +85,7 @@ type AuthSource struct {
 	File string `toml:"file" kinds:"passwd-file" path:"yes"`
 	// A URL that receives the JSON field `user`, and answers `{"success": true}` if the user exists,
 	// or with status 404 if not. Without it, users have no account until their first login.
-	LookupURL string `toml:"lookup_url" kinds:"http"`
+	LookupURL string `toml:"lookup_url" kinds:"http" empty:"widens"`
 	// Whether Starling tests an `nginx` service, or an SQL query with `{password}`, with a made-up
 	// password. Without this test, one that ignores the password admits local users with any
 	// password. An `http` source needs no test. See docs/reference/password-probes.md.

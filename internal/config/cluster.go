@@ -29,7 +29,7 @@ type Cluster struct {
 	// empty, the machine's host name is used.
 	Name string `toml:"name"`
 	// The name of the cluster. Nodes with a different one are refused.
-	ClusterName string `toml:"cluster_name" default:"starling"`
+	ClusterName string `toml:"cluster_name" default:"starling" empty:"widens"`
 	// The file with the cluster's secret keys, which must be the same on all nodes. It has up to 8
 	// keys, one per line, and the first is in use. `imapd cluster keys new` generates a key.
 	// Changes to the file's content apply without a restart.

@@ -25,7 +25,7 @@ package config
 //	reload:"yes"        can change while the server runs
 //	path:"yes"          a file or directory; a relative path begins in data_dir
 //	spaces:"yes"        a list whose items may contain spaces, see parseList
-//	empty:"all"         a list that restricts nothing if it is empty, see fetchList
+//	empty:"widens"      env: and file: must yield a value, see emptyWidens
 //	secret:"yes"        see Exposed
 //	kinds:"ldap http"   the kinds of tables that may have this key
 //	decides:"yes"       a number that the reference lists among the main settings

@@ -138,60 +138,6 @@ func fieldsOf(t reflect.Type) map[string]reflect.StructField {
 	return fields
 }
 
-// fetchValue replaces "env:NAME" and "file:PATH" in the value x of a field of type t.
-func fetchValue(x any, t reflect.Type, tag reflect.StructTag) (any, error) {
-	isList := t.Kind() == reflect.Slice
-	hasSpaces := tag.Get("spaces") != ""
-	switch x := x.(type) {
-	case string:
-		if isList && isReference(x) {
-			return fetchList(x, tag)
-		}
-		return fetch(x)
-	case []any:
-		if isList && !hasSpaces { // otherwise each reference is one item
-			return fetchItems(x, tag)
-		}
-	}
-	return x, nil
-}
-
-// fetchItems replaces each reference among the items of a list by the items that it stands for.
-func fetchItems(list []any, tag reflect.StructTag) ([]any, error) {
-	var all []any
-	for _, item := range list {
-		reference, _ := item.(string)
-		if !isReference(reference) {
-			all = append(all, item)
-			continue
-		}
-		items, err := fetchList(reference, tag)
-		if err != nil {
-			return nil, err
-		}
-		for _, fetched := range items {
-			all = append(all, fetched)
-		}
-	}
-	return all, nil
-}
-
-func fetchList(reference string, tag reflect.StructTag) ([]string, error) {
-	text, err := fetch(reference)
-	if err != nil {
-		return nil, err
-	}
-	items, err := parseList(text, tag.Get("spaces") != "")
-	if err != nil {
-		return nil, fmt.Errorf("%s: %w", reference, err)
-	}
-	// A secret that was not filled in must not lift a restriction.
-	if len(items) == 0 && tag.Get("empty") == "all" && !strings.HasPrefix(removeComments(text), "[") {
-		return nil, fmt.Errorf("%s is empty, which would mean all; if that is intended, write [] there", reference)
-	}
-	return items, nil
-}
-
 // value sets the field v, which has the key path, to the value x of the document.
 func (d *decoder) value(path string, x any, v reflect.Value, tag reflect.StructTag) {
 	if s, ok := x.(string); ok && tag.Get("secret") != "" && d.secrets != nil {

@@ -59,7 +59,7 @@ type Webhook struct {
 	Insecure bool `toml:"insecure"`
 	// A PEM file with the CAs that are trusted to sign the receiver's certificate. If it is empty,
 	// the system's CAs are used.
-	CAFile string `toml:"ca_file" path:"yes"`
+	CAFile string `toml:"ca_file" path:"yes" empty:"widens"`
 	// The key with which requests are signed, and which the receiver needs too. Generate one with
 	// `echo whsec_$(openssl rand -base64 32)`.
 	Secret string `toml:"secret" secret:"yes" required:"yes"` // see Key
@@ -68,10 +68,10 @@ type Webhook struct {
 	// The kinds of events to send, such as `"messages.added"`, `"messages"` or `"mailbox.created"`.
 	// An empty list selects all except `"delivery.accepted"`, which reports the mail that a proxy
 	// passes on by LMTP. See docs/reference/webhooks.md#kinds.
-	Kinds []string `toml:"kinds" empty:"all"` // see WebhookKinds
+	Kinds []string `toml:"kinds" empty:"widens"` // see WebhookKinds
 	// The users whose events are sent, as patterns like those in `upstream.users`. An empty list
 	// selects all users.
-	Users []string `toml:"users" empty:"all"` // see Wants
+	Users []string `toml:"users" empty:"widens"` // see Wants
 	// Whether each new message gets its own event, with its sender, recipients, subject and a
 	// preview.
 	Describe bool `toml:"describe"`

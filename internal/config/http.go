@@ -17,7 +17,7 @@ type Admin struct {
 	// The address of the monitoring listener, such as `"127.0.0.1:8993"`. If it is empty, the
 	// listener is off. It has neither a password nor TLS, so do not use a public address.
 	Listen string `toml:"listen"`
-	// The addresses that may connect to the monitoring listener.
+	// The addresses that may connect to the monitoring listener. An empty list admits nobody.
 	Trusted []netip.Prefix `toml:"trusted" default:"127.0.0.0/8 ::1/128"`
 	// Whether Go's profiles are served under `/debug/pprof/`. Profiling slows the server down, and
 	// its results reveal parts of the server's memory.
@@ -60,7 +60,7 @@ type ACME struct {
 	EABHMACKey string `toml:"eab_hmac_key" secret:"yes"`
 	// A PEM file with the CAs that are trusted to sign the certificate of the `directory` URL. If
 	// it is empty, the system's CAs are used.
-	CAFile string `toml:"ca_file" path:"yes"`
+	CAFile string `toml:"ca_file" path:"yes" empty:"widens"`
 	// The address on which Starling answers HTTP-01 challenges. Port 80 of each domain must lead to
 	// it.
 	Listen string `toml:"listen" default:":80"`

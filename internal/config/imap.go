@@ -157,7 +157,7 @@ type LMTP struct {
 	// How long Starling waits for an MTA that has gone silent, and for each LMTP reply of a backend.
 	Timeout time.Duration `toml:"timeout" default:"5m" min:"1s" max:"1h"`
 	// The addresses that may connect over TCP. List only your MTAs, because an LMTP client can
-	// deliver to any mailbox.
+	// deliver to any mailbox. An empty list admits nobody.
 	Trusted []netip.Prefix `toml:"trusted" default:"127.0.0.0/8 ::1/128"`
 	// Whether the built-in store delivers mail for `user+detail` to the mailbox named `detail`, if
 	// it exists. Otherwise, such mail goes to INBOX.
@@ -177,7 +177,7 @@ type SASL struct {
 	// How long Starling waits for an MTA to read an answer.
 	Timeout time.Duration `toml:"timeout" default:"30s" min:"100ms" max:"10m"`
 	// The addresses that may connect over TCP. MTAs send passwords here without TLS, so use a
-	// private network.
+	// private network. An empty list admits nobody.
 	Trusted []netip.Prefix `toml:"trusted" default:"127.0.0.0/8 ::1/128"`
 }
 

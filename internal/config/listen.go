@@ -21,7 +21,7 @@ type Server struct {
 	Greeting string `toml:"greeting" reload:"yes"`
 	// The directory in which the node keeps its mail and all other data. A relative path starts at
 	// the directory of the configuration file. All other relative paths start at this directory.
-	DataDir string `toml:"data_dir" default:"/var/lib/imapd"`
+	DataDir string `toml:"data_dir" default:"/var/lib/imapd" empty:"widens"`
 	// The Unix socket through which commands such as `imapd status` reach the running server. It
 	// gives full control of the server, so its mode is 0600.
 	ControlSocket string `toml:"control_socket" default:"control.sock" path:"yes"`
@@ -140,7 +140,7 @@ type TLS struct {
 	ClientCA string `toml:"client_ca" path:"yes"`
 	// A file with the revocation lists of the CAs in `client_ca`. Changes to the file's content
 	// apply without a restart.
-	ClientCRL string `toml:"client_crl" path:"yes"`
+	ClientCRL string `toml:"client_crl" path:"yes" empty:"widens"`
 	// The field of a client certificate that contains the user's login name or alias.
 	ClientUser string `toml:"client_user" default:"email" oneof:"email common-name uid"`
 	// How long before a certificate expires Starling begins to log a daily warning. For short-lived

@@ -202,7 +202,7 @@ lanes = ["broadcast"]
 			`f.toml:24: upstream[2].users[0]: "*@example.net" is a pattern of upstream[1] already`,
 			`f.toml:25: upstream[2].login: "kerberos"; allowed: pass, master`,
 			`f.toml:25: upstream[2].login: "kerberos"; allowed: master, because master_user`,
-			`f.toml:28: proxy.local[0]: ""; allowed: a user's name`,
+			`f.toml:28: proxy.local: has an empty item`,
 			`f.toml:29: proxy.poll_max: "200ms"; allowed: not less than poll_min`,
 			`f.toml:31: cluster.enabled: needs store.kind = "postgres"`,
 		}},

@@ -16,7 +16,7 @@ type Push struct {
 	AppleURL string `toml:"apple_url" default:"https://api.push.apple.com"`
 	// A PEM file with the CAs that are trusted to sign the certificates of all push servers. If it
 	// is empty, the system's CAs are used.
-	CAFile string `toml:"ca_file" path:"yes"`
+	CAFile string `toml:"ca_file" path:"yes" empty:"widens"`
 	// Whether plain HTTP to another machine is allowed, which sends the notifications unencrypted.
 	Insecure bool `toml:"insecure"`
 }

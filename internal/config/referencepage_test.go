@@ -30,6 +30,9 @@ all errors in a file. The page is generated from the package "config" by "make r
   "file:PATH" is the content of a file, without its final newline. For a list, separate the elements
   there by commas, semicolons, spaces or newlines, or write it as in TOML. A word that begins with
   "#" starts a comment. Put elements that contain spaces in quotes.
+- A missing variable or file is an error. So is an empty one, for keys whose empty value would turn
+  off a check or choose other CAs, credentials or login sources. Their entries say so. To get the
+  empty value there, remove the key, or put "[]" into the variable or file of a list.
 - Most installations keep the defaults of the keys that are listed under *Tuning*.
 `
 
@@ -237,6 +240,9 @@ func (w *referenceWriter) facts(s setting) {
 	}
 	if kinds := s.tag.Get("kinds"); kinds != "" {
 		facts = append(facts, "Only for "+codeList(kinds)+".")
+	}
+	if s.tag.Get("empty") != "" {
+		facts = append(facts, "An empty `env:` or `file:` is an error.")
 	}
 	if s.reloads {
 		facts = append(facts, appliedByReload)

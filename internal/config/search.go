@@ -59,7 +59,7 @@ type OpenSearch struct {
 	Insecure bool `toml:"insecure"`
 	// A PEM file with the CAs that are trusted to sign the server's certificate. If it is empty,
 	// the system's CAs are used.
-	CAFile string `toml:"ca_file" path:"yes"`
+	CAFile string `toml:"ca_file" path:"yes" empty:"widens"`
 	// The user name with which Starling authenticates, if the server requires one.
 	User string `toml:"user"`
 	// The password of `user`.

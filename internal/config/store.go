@@ -156,15 +156,15 @@ type S3 struct {
 	Bucket string `toml:"bucket"`
 	// The text with which the name of each object begins, such as `"mail/"`. Do not store anything
 	// else under this prefix.
-	Prefix string `toml:"prefix"`
+	Prefix string `toml:"prefix" empty:"widens"`
 	// The bucket's region. If it is empty, Starling asks the server.
 	Region string `toml:"region"`
 	// The ID of the access key. If both this and `secret_key` are empty, Starling uses the
 	// credentials of the machine's role.
-	AccessKey string `toml:"access_key" secret:"yes"`
+	AccessKey string `toml:"access_key" secret:"yes" empty:"widens"`
 	// The secret that belongs to `access_key`. Use `env:` or `file:` to keep it out of the
 	// configuration.
-	SecretKey string `toml:"secret_key" secret:"yes"`
+	SecretKey string `toml:"secret_key" secret:"yes" empty:"widens"`
 	// Whether the bucket's name goes into the path of URLs instead of the host name. Most servers
 	// other than Amazon's need this.
 	PathStyle bool `toml:"path_style"`
@@ -172,7 +172,7 @@ type S3 struct {
 	TLS bool `toml:"tls" default:"true"`
 	// A PEM file with the CAs that are trusted to sign the server's certificate. If it is empty,
 	// the system's CAs are used.
-	CAFile string `toml:"ca_file" path:"yes"`
+	CAFile string `toml:"ca_file" path:"yes" empty:"widens"`
 	// The size of the parts in which messages are uploaded. Up to eight uploads keep a part in memory, and
 	// further ones in a file in `server.data_dir`.
 	PartSize Size `toml:"part_size" default:"8MiB" min:"5MiB" max:"1GiB"`

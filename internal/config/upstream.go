@@ -26,7 +26,7 @@ type Upstream struct {
 	// The name of an `auth.source` that knows each user's account and server, and verifies the
 	// password if it has one. Users for whom it names no server go to `address` or to one of
 	// `servers`. See docs/guides/user-lookup.md.
-	Lookup string `toml:"lookup"`
+	Lookup string `toml:"lookup" empty:"widens"`
 	// Whether Starling tests the backend with a made-up user after a login that `lookup` has not
 	// verified, and refuses the login if any password works. `imapd check-upstream` also obeys this.
 	// Turn it off only if the backend accepts everybody on purpose. See
@@ -47,10 +47,10 @@ type Upstream struct {
 	Plaintext bool `toml:"plaintext"`
 	// A PEM file with the CAs that are trusted to sign the backend's certificate. If it is empty,
 	// the system's CAs are used.
-	CAFile string `toml:"ca_file" path:"yes"`
+	CAFile string `toml:"ca_file" path:"yes" empty:"widens"`
 	// The name that the backend's certificate must contain. If it is empty, the host in `address`
 	// is used.
-	ServerName string `toml:"server_name"`
+	ServerName string `toml:"server_name" empty:"widens"`
 	// Where POP3 clients are passed on to: a port on the user's server, such as `":995"`, or
 	// `host:port`. If it is empty, these users have no POP3. Ports 995 and 465 use implicit TLS,
 	// and other ports use STARTTLS unless `tls` is `"none"`. Write `starttls://host:port` to use
@@ -312,7 +312,7 @@ func (u *Upstream) loopback() bool {
 type Proxy struct {
 	// The users who stay in the built-in store even though a backend's patterns match them. The
 	// patterns have the same form as in `upstream.users`.
-	Local []string `toml:"local" reload:"yes"`
+	Local []string `toml:"local" reload:"yes" empty:"widens"`
 	// The POP3 server for users of the built-in store, as `host:port`. A Dovecot next to Starling
 	// can provide it. See docs/guides/sieve.md.
 	POP3 string `toml:"pop3" reload:"yes"`

@@ -16,10 +16,10 @@ type UpstreamOAuth struct {
 	Provider string `toml:"provider"`
 	// The ID of your Microsoft tenant, or one of its domains. You need it if the application is
 	// registered for a single organization.
-	Tenant string `toml:"tenant"`
+	Tenant string `toml:"tenant" empty:"widens"`
 	// The URL of an OpenID provider. With `microsoft` and `google`, it replaces the host of their
 	// endpoints, which Microsoft's national clouds require.
-	Issuer string `toml:"issuer"`
+	Issuer string `toml:"issuer" empty:"widens"`
 	// The ID of the application that you have registered at the provider.
 	ClientID string `toml:"client_id"`
 	// The application's secret. Leave it empty for a public client.
@@ -32,10 +32,10 @@ type UpstreamOAuth struct {
 	ServiceAccountFile string `toml:"service_account_file" path:"yes"`
 	// The scopes that Starling asks for. If the list is empty, it asks for the provider's usual
 	// scopes for mail.
-	Scopes []string `toml:"scopes"`
+	Scopes []string `toml:"scopes" empty:"widens"`
 	// A PEM file with the CAs that are trusted to sign the provider's certificate. If it is empty,
 	// the system's CAs are used.
-	CAFile string `toml:"ca_file" path:"yes"`
+	CAFile string `toml:"ca_file" path:"yes" empty:"widens"`
 }
 
 // The values of UpstreamOAuth.Provider.

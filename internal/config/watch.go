@@ -21,10 +21,10 @@ type Watch struct {
 	// `%` any text within one level. Patterns also match mailboxes that are created later.
 	Mailboxes []string `toml:"mailboxes" default:"INBOX" spaces:"yes"`
 	// The password with which Starling logs in to these accounts.
-	Password string `toml:"password" secret:"yes"`
+	Password string `toml:"password" secret:"yes" empty:"widens"`
 	// A file with an OAuth 2.0 token, or with the credentials to obtain tokens. See
 	// docs/guides/watch.md#token-files.
-	TokenFile string `toml:"token_file" path:"yes"`
+	TokenFile string `toml:"token_file" path:"yes" empty:"widens"`
 }
 
 func (d *decoder) checkWatches(c *Config) {
