@@ -135,6 +135,7 @@ user's aliases.
 	}
 	cmd.Flags().StringVar(&add, "add", "", "add the rights with these `letters`")
 	cmd.Flags().StringVar(&remove, "remove", "", "remove the rights with these `letters`")
+	annotateFlags(cmd, emptyValue, "add", "remove")
 	return cmd
 }
 

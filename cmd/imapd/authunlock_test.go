@@ -74,7 +74,7 @@ func TestAuthUnlockRefusals(t *testing.T) {
 		want string
 	}{
 		{"", exitUsage, "specify a user"},
-		{"--address=", exitUsage, "specify a user"},
+		{"--address=", exitUsage, "--address is empty"},
 		{"--address=webmail", exitUsage, "not an IP address"},
 		{"alice", exitFailure, "no server is running"},
 		{"203.0.113.7", exitUsage, "write --address 203.0.113.7"},

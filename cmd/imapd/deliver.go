@@ -37,6 +37,8 @@ user; 73 over quota, if the configuration makes this a permanent failure;
 		Example: `  printf 'Subject: Hello\n\nIt works.\n' | imapd deliver alice@example.org
   imapd deliver alice+lists@example.org --from list@example.com < message.eml`,
 		Args: cobra.ExactArgs(1),
+		// The sender of a bounce is empty, and wrong usage would make the MTA bounce or defer mail.
+		Annotations: map[string]string{unchecked: "yes"},
 		RunE: func(cmd *cobra.Command, args []string) error {
 			message, err := readMessage(a.stdin)
 			if err != nil {

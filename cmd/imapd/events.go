@@ -351,9 +351,6 @@ func (a *app) handlesDead(cmd *cobra.Command, outcome string, handle func(admin.
 		if byID == byFlag { // both or neither
 			return usageErrorf("give IDs, or --group, or --all")
 		}
-		if slices.Contains(ids, "") { // as from an unset variable; an empty DeadChoice selects all
-			return usageErrorf("an ID is empty; --all selects all dead letters")
-		}
 		choices := []admin.DeadChoice{{Group: group}}
 		if byID {
 			choices = mapped(ids, func(id string) admin.DeadChoice { return admin.DeadChoice{ID: id} })

@@ -52,9 +52,6 @@ Exit codes: 0 all mail was imported; 1 failure, or some mail could not be read o
 			if from.url != "" {
 				return a.importFrom(args, &from)
 			}
-			if args[1] == "" { // it would import all mail below the working directory
-				return usageErrorf("the path is an empty argument; name a file or a directory")
-			}
 			return a.importMail(cmd.Context(), args[0], args[1], o, again)
 		},
 	}

@@ -113,15 +113,11 @@ func (f *importFrom) args(cmd *cobra.Command, args []string) error {
 		return errors.New("give either a user name or --user-list")
 	case !one && f.there != "":
 		return errors.New("--user-there is for a single user: write the names on the old server into the second column of the list")
-	case one && f.addUsers:
-		return errors.New("--add-users needs --user-list")
 	case !one && f.passwordFile != "" && f.master.User == "":
 		return errors.New("--password-file has one password, of a single user or of --master-user: " +
 			"write the passwords of several users into the last column of the list")
 	case f.tokenFile != "" && (f.passwordFile != "" || f.master.User != ""):
 		return errors.New("--token-file replaces --password-file and --master-user")
-	case f.master.Separator != "" && f.master.User == "":
-		return errors.New("--master-separator needs --master-user")
 	case f.jobs < 1 || f.jobs > 100:
 		return errors.New("--parallel must be 1 to 100")
 	case f.patience < 0:

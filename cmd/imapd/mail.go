@@ -39,7 +39,8 @@ KEYS are those of the IMAP command SEARCH (RFC 9051, section 6.4.4), for example
   ALL
 
 Put single quotes around KEYS with parentheses or several words: 'SUBJECT "your invoice"'.
-Commands that change mail refuse an empty text, also after HEADER.`,
+Commands that change mail refuse an empty text or keyword, also after HEADER, and a 0 that
+matches every message, as in OLDER 0 or LARGER 0.`,
 	}, a.mailSearch(), a.mailFetch(), a.mailFlag(), a.mailMove(), a.mailCopy(), a.mailExpunge(),
 		a.mailRestore(), a.mailPurge())
 }
@@ -51,17 +52,14 @@ func (a *app) worksOnMail(w *admin.MailWork, cmd *cobra.Command, run func() erro
 	var since string
 	cmd.Use += " (--user USER | --all) [--mailbox MAILBOX] KEYS"
 	cmd.Args = cobra.MinimumNArgs(1)
-	cmd.RunE = func(cmd *cobra.Command, args []string) (err error) {
-		if cmd.Flags().Changed("user") && w.User == "" { // for example, an empty variable of a script
-			return usageErrorf("--user is empty; --all selects all users")
-		}
-		changes := w.Do != admin.MailSearch && w.Do != admin.MailFetch
-		if err := refuseEmptyFlags(cmd, "mailbox", "since", "from", "to"); changes && err != nil {
-			return err
-		}
+	changes := w.Do != admin.MailSearch && w.Do != admin.MailFetch
+	if !changes { // HEADER X-Spam "" finds the messages that have this field
+		cmd.Annotations = map[string]string{blankArguments: "yes"}
+	}
+	cmd.RunE = func(_ *cobra.Command, args []string) (err error) {
 		w.Keys = searchKeys(args)
-		if changes && admin.HasEmptyText(w.Keys) {
-			return usageErrorf(admin.EmptyTextRefusal)
+		if changes && admin.HasEmptyKey(w.Keys) {
+			return usageErrorf(admin.EmptyKeyRefusal)
 		}
 		if w.Since, err = parseSince(since, time.Now()); err != nil {
 			return usageErrorf("--since: %w", err)
@@ -151,6 +149,7 @@ contain Seen, Answered, Flagged, Deleted and Draft, and keywords such as $Junk.`
 	cmd.Flags().StringSliceVar(&w.Add, "add", nil, "`FLAGS` to add")
 	cmd.Flags().StringSliceVar(&w.Remove, "remove", nil, "`FLAGS` to remove")
 	cmd.MarkFlagsOneRequired("add", "remove")
+	annotateFlags(cmd, emptyValue, "add", "remove")
 	return cmd
 }
 
@@ -219,9 +218,6 @@ which a message was deleted.`,
   imapd mail restore --user alice@example.org --mailbox Trash --to INBOX SUBJECT "my thesis"
   imapd mail restore --user alice@example.org --from /backup/mail --since 2026-06-01 ALL`,
 	}, func() (err error) {
-		if w.ByName && w.Backup == "" {
-			return usageErrorf("--by-name concerns the users of a backup, so it needs --from")
-		}
 		if w.Backup != "" {
 			if w.Backup, err = filepath.Abs(w.Backup); err != nil {
 				return err

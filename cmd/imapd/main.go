@@ -20,7 +20,6 @@ import (
 	"strings"
 
 	"github.com/spf13/cobra"
-	"github.com/spf13/pflag"
 
 	"github.com/starling-mail/starling/internal/auth"
 	"github.com/starling-mail/starling/internal/base/usage"
@@ -108,25 +107,6 @@ func noArguments(cmd *cobra.Command, args []string) error {
 	return fmt.Errorf("unexpected argument %q: this command takes only flags", args[0])
 }
 
-// refuseEmptyFlags returns an error if one of these flags is given with an empty value. An unset
-// variable of a script must not lift the restriction that such a flag stands for.
-func refuseEmptyFlags(cmd *cobra.Command, names ...string) error {
-	for _, name := range names {
-		if !cmd.Flags().Changed(name) {
-			continue
-		}
-		value := cmd.Flag(name).Value
-		empty := value.String() == ""
-		if list, ok := value.(pflag.SliceValue); ok {
-			empty = len(list.GetSlice()) == 0
-		}
-		if empty {
-			return usageErrorf("--%s is empty; leave it out if it should restrict nothing", name)
-		}
-	}
-	return nil
-}
-
 // An app is one run of imapd.
 type app struct {
 	stdin          io.Reader
@@ -167,6 +147,9 @@ Commands for users and their mail work whether the server is running or not: the
 use its control socket, or else open the store themselves. Run them as root or as
 the user that the server runs as.
 
+An empty argument or value is wrong usage, and so is a flag in place of a value.
+A switch with =false counts as not given.
+
 Exit codes: 0 success; 1 failure; 2 wrong usage; 3 a check found faults. deliver
 has the exit codes of sysexits.h; the help of probe and check-upstream lists theirs.`,
 		Example: `  imapd serve --quickstart
@@ -196,7 +179,13 @@ has the exit codes of sysexits.h; the help of probe and check-upstream lists the
 		a.manCommand(), a.versionCommand())
 	root.SetHelpCommandGroupID("about")
 	root.SetCompletionCommandGroupID("about")
+	addCommandLineCheck(root)
 	a.noteBegin(root)
+	printUsage := root.UsageFunc()
+	root.SetUsageFunc(func(cmd *cobra.Command) error {
+		withPlainSwitches(cmd.Flags())
+		return printUsage(cmd)
+	})
 	root.Version = versionText()
 	root.SetVersionTemplate("{{.Version}}\n")
 	return root

@@ -61,7 +61,7 @@ func manPage(cmd *cobra.Command) []byte {
 	fmt.Fprintf(&b, ".SH NAME\n%s \\- %s\n", roff(manName(cmd)), roff(cmd.Short))
 	section("SYNOPSIS", synopsis(cmd))
 	section("DESCRIPTION", cmd.Long)
-	section("OPTIONS", cmd.LocalFlags().FlagUsages()+cmd.InheritedFlags().FlagUsages())
+	section("OPTIONS", withPlainSwitches(cmd.LocalFlags()).FlagUsages()+cmd.InheritedFlags().FlagUsages())
 	section("EXAMPLES", cmd.Example)
 	var related []string
 	if cmd.HasParent() {

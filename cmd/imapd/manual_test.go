@@ -9,8 +9,6 @@ import (
 	"slices"
 	"strings"
 	"testing"
-
-	"github.com/spf13/pflag"
 )
 
 // TestCommandLinesOfManual checks, without running them, that imapd accepts the command lines in
@@ -76,19 +74,23 @@ func checkUsage(args []string) error {
 	if err != nil {
 		return err
 	}
+	cmd.InitDefaultHelpFlag()
 	cmd.InitDefaultVersionFlag()
 	err = cmd.ParseFlags(rest)
-	if errors.Is(err, pflag.ErrHelp) {
-		return nil
-	}
 	if err != nil {
 		return err
+	}
+	if cmd.Flags().Changed("help") {
+		return nil
 	}
 	rest = cmd.Flags().Args()
 	if cmd.HasSubCommands() && cmd.Args == nil && len(rest) > 0 {
 		return fmt.Errorf("unknown command %q", rest[0])
 	}
-	return errors.Join(cmd.ValidateArgs(rest), cmd.ValidateRequiredFlags(), cmd.ValidateFlagGroups())
+	if err := cmd.ValidateArgs(rest); err != nil {
+		return err
+	}
+	return errors.Join(cmd.ValidateRequiredFlags(), cmd.ValidateFlagGroups())
 }
 
 // A shellLine is text of a page that a reader may paste into a shell.

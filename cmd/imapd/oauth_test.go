@@ -182,8 +182,8 @@ func TestOAuthUsage(t *testing.T) {
 		{"oauth login ada --client-id id", exitUsage, "--client-id works only with --token-file"},
 		{"oauth login ada", exitFailure, "give --token-file"},
 		{"oauth remove", exitUsage, "either a user or --token-file"},
-		{"serve --quickstart --oauth ada", exitUsage, "--oauth needs --quickstart and --upstream"},
-		{"serve --quickstart --upstream 127.0.0.1:1 --oauth --client-id=id", exitUsage, "needs the name of the user"},
+		{"serve --quickstart --oauth ada", exitUsage, "--oauth works only with --upstream"},
+		{"serve --quickstart --upstream 127.0.0.1:1 --oauth --client-id=id", exitUsage, "--oauth needs a value"},
 		{"serve --quickstart --tenant t", exitUsage, "--tenant works only with --oauth"},
 	} {
 		output := runAsPerson(t, c.code, c.want, append(strings.Fields(c.line), "-c", os.DevNull)...)

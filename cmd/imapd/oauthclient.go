@@ -1,11 +1,7 @@
 package main
 
 import (
-	"fmt"
-	"strings"
-
 	"github.com/spf13/cobra"
-	"github.com/spf13/pflag"
 
 	"github.com/starling-mail/starling/internal/setup/signin"
 )
@@ -23,16 +19,4 @@ func addClientFlags(cmd *cobra.Command, f *signin.ClientOptions, prefix string) 
 	s.StringArrayVar(&f.Scopes, "scope", nil, prefix+"ask for this `scope` instead of the provider's usual ones (repeatable)")
 	cmd.MarkFlagsMutuallyExclusive("client-file", "client-id")
 	cmd.MarkFlagsMutuallyExclusive("client-file", "client-secret-file")
-}
-
-// onlyWith returns an error if the command line has a flag whose help begins with prefix. The
-// caller knows that the flag which the prefix names is missing.
-func onlyWith(cmd *cobra.Command, prefix string) error {
-	var err error
-	cmd.Flags().Visit(func(f *pflag.Flag) {
-		if strings.HasPrefix(f.Usage, prefix) {
-			err = fmt.Errorf("--%s works only %s", f.Name, strings.TrimSuffix(prefix, ": "))
-		}
-	})
-	return err
 }

@@ -3,7 +3,6 @@ package main
 import (
 	"context"
 	"fmt"
-	"strings"
 
 	"github.com/spf13/cobra"
 
@@ -53,10 +52,6 @@ configuration: flags specify the provider and your application there. See docs/g
 			defer stop()
 			if f.tokenFile != "" {
 				return a.loginToFile(ctx, args[0], &f)
-			}
-			err := onlyWith(cmd, withTokenFile)
-			if err != nil {
-				return usageErrorf("%w; the server's settings are in [[upstream]] and [upstream.oauth]", err)
 			}
 			return a.loginToServer(ctx, args[0], &f)
 		},
@@ -118,9 +113,6 @@ func (a *app) signInServer(how signInFlags, settings upstreamcheck.SettingNames)
 
 // loginToFile signs a user in, and writes a token file.
 func (a *app) loginToFile(ctx context.Context, user string, f *oauthLoginFlags) error {
-	if strings.TrimSpace(user) == "" {
-		return usageErrorf("the user's name is empty")
-	}
 	client, err := f.client.Settings(hostport.ServerHost(f.server), int(f.how.port))
 	if err != nil {
 		return err

@@ -149,6 +149,7 @@ the configuration. --add adds users of other domains. A name that is not a domai
 	s.StringArrayVar(&f.remove, "remove", nil, "remove this added `user`; repeatable")
 	s.BoolVar(&f.yes, "yes", false, "do not ask for confirmation of a limit of 0")
 	s.BoolVar(&f.useDefault, "default", false, "use the limits of the domain or the configuration")
+	annotateFlags(cmd, emptyValue, "storage", "messages", "mailboxes")
 	for _, limit := range []string{"storage", "messages", "mailboxes", "each-storage", "each-messages", "each-mailboxes", "add", "remove"} {
 		cmd.MarkFlagsMutuallyExclusive("default", limit)
 	}

@@ -47,7 +47,7 @@ func describeCommand(page *strings.Builder, cmd *cobra.Command) {
 		parts = append(parts, cmd.Long)
 	}
 	if cmd.HasAvailableLocalFlags() {
-		parts = append(parts, "Flags:\n"+strings.TrimRight(cmd.LocalFlags().FlagUsages(), "\n"))
+		parts = append(parts, "Flags:\n"+strings.TrimRight(withPlainSwitches(cmd.LocalFlags()).FlagUsages(), "\n"))
 	}
 	if cmd.HasExample() {
 		parts = append(parts, "Examples:\n"+cmd.Example)

@@ -88,10 +88,12 @@ An existing configuration is kept if it has the same names, data directory and c
 	cmd.Flags().BoolVar(&o.Console, "console", false,
 		"turn on the web console, on port 8443 (default: ask on a terminal)")
 	cmd.Flags().BoolVar(&o.Sieve, "sieve", false, "let Dovecot on this machine filter mail (Sieve), and serve ManageSieve and POP3")
-	cmd.Flags().StringVar(&o.Scripts, "scripts", setup.DefaultScripts, "`directory` of the filters, which several nodes can share")
-	cmd.Flags().StringVar(&o.Dovecot, "dovecot", "/etc/dovecot/dovecot.conf", "`file` of Dovecot's configuration")
+	cmd.Flags().StringVar(&o.Scripts, "scripts", setup.DefaultScripts, "with --sieve: `directory` of the filters, which several nodes can share")
+	cmd.Flags().StringVar(&o.Dovecot, "dovecot", "/etc/dovecot/dovecot.conf", "with --sieve: `file` of Dovecot's configuration")
 	cmd.Flags().BoolVar(&o.Replace, "yes", false, "replace an existing configuration without asking")
 	cmd.Flags().AddFlagSet(proxyFlags)
+	annotateFlags(cmd, explicitFalse, "console") // it answers the question
+	annotateFlags(cmd, emptyValue, "mode")
 	cmd.MarkFlagsMutuallyExclusive("upstream-fingerprint", "upstream-ca")
 	cmd.MarkFlagsMutuallyExclusive("upstream-fingerprint", "no-check")
 	cmd.MarkFlagsMutuallyExclusive("new-cluster", "cluster-key")
@@ -131,11 +133,9 @@ func proxySetupFlags(p *setup.ProxyOptions) *pflag.FlagSet {
 // checkSetupUsage returns an error if the arguments fit neither a proxy nor a server.
 func checkSetupUsage(cmd *cobra.Command, args []string, proxyFlags *pflag.FlagSet) (err error) {
 	if cmd.Flags().Changed("upstream") {
-		for _, name := range []string{"sieve", "scripts", "dovecot"} {
-			if cmd.Flags().Changed(name) {
-				return fmt.Errorf("--%s is only for a server that keeps the mail itself; "+
-					"with --upstream, the filters stay on the backend", name)
-			}
+		if cmd.Flags().Changed("sieve") {
+			return errors.New("--sieve is only for a server that keeps the mail itself; " +
+				"with --upstream, the filters stay on the backend")
 		}
 		return cobra.MaximumNArgs(1)(cmd, args)
 	}

@@ -48,9 +48,6 @@ A user of an [[upstream]] with app_passwords or login = "oauth" is added if nece
 			if p.Name == "" {
 				return usageErrorf("--name is missing: name the device or program")
 			}
-			if err := refuseEmptyFlags(cmd, "from", "protocol"); err != nil {
-				return err
-			}
 			if readOnly {
 				p.Protocols = []string{auth.ProtocolIMAPRead}
 			}

@@ -104,8 +104,6 @@ func (f *watchFlags) check(given func(flag string) bool) error {
 		return errors.New("--count must be 1 or more")
 	case given("timeout") && f.timeout <= 0:
 		return errors.New("--timeout must be more than 0")
-	case given("exec") && strings.TrimSpace(f.exec) == "":
-		return errors.New("--exec needs a command")
 	}
 	for _, name := range f.mailboxes {
 		err := mailbox.CheckName(mailbox.CanonicalName(name))

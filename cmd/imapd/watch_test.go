@@ -8,12 +8,12 @@ import (
 
 func TestWatchRefusesFlags(t *testing.T) {
 	for args, want := range map[string]string{
-		"--user=":                          "give --upstream and --user",
+		"--user=":                          "--user is empty",
 		"--password-file=a --token-file=b": "at most one",
 		"--interval=10ms":                  "--interval must be",
 		"--count=0":                        "--count must be",
 		"--timeout=-1s":                    "--timeout must be",
-		"--exec=":                          "--exec needs a command",
+		"--exec=":                          "--exec is empty",
 		"--mailbox=a//b":                   `--mailbox "a//b"`,
 		"--text=0":                         "from 1 byte to 32MiB",
 		"--text=none":                      "from 1 byte to 32MiB",

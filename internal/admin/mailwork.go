@@ -150,8 +150,8 @@ func (w *MailWork) check() error {
 	default:
 		return refuse("unknown kind of work: " + w.Do)
 	}
-	if w.changes() && HasEmptyText(w.Keys) {
-		return refuse(EmptyTextRefusal)
+	if w.changes() && HasEmptyKey(w.Keys) {
+		return refuse(EmptyKeyRefusal)
 	}
 	if !w.Since.IsZero() && !w.ofDeleted() {
 		return refuse("only deleted messages have a time of deletion")
