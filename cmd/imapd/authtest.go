@@ -156,6 +156,10 @@ func (a *app) testLogin(ctx context.Context, user, password string, remote netip
 		r.OK = false
 		r.add("store", 0, disabledHere)
 	}
+	if known != nil && known.Locked {
+		r.OK = false
+		r.add("store", 0, lockedHere)
+	}
 	return r, nil
 }
 
@@ -213,7 +217,10 @@ func (accountsHere) Add(context.Context, auth.NewUser) (mailbox.User, error) {
 	return mailbox.User{}, errors.ErrUnsupported
 }
 
-const disabledHere = `the account is disabled here: "imapd user enable" enables it`
+const (
+	disabledHere = `the account is disabled here: "imapd user enable" enables it`
+	lockedHere   = `the account is locked here: "imapd user enable" lifts the lock`
+)
 
 // storedUser returns the user with this name or alias in the store, or nil.
 func (a *app) storedUser(name string) (*admin.User, error) {
@@ -236,7 +243,7 @@ func (a *app) testStored(ctx context.Context, hashes *auth.Hasher, u *admin.User
 	hash := ""
 	for _, listed := range users {
 		if listed.Name == u.Name {
-			hash = listed.Secret.Hash
+			hash = listed.Secret.Unlock().Hash
 		}
 	}
 	ok, err = hashes.Verify(ctx, hash, password)

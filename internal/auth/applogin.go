@@ -56,7 +56,7 @@ var errAppPasswordEnded = &RefusedError{Err: ErrCredentials, Code: "AUTHENTICATI
 
 // checkSourceHash returns an error if an app password has ended with the user's password in a source.
 func (a *Authenticator) checkSourceHash(ctx context.Context, u mailbox.User, p mailbox.AppPassword) (reason string, err error) {
-	if p.SourceHash == "" || u.Disabled || u.Locked() { // useAppPassword has a better answer for those
+	if p.SourceHash == "" || !u.MayLogIn() { // useAppPassword has a better answer for those
 		return "", nil
 	}
 	state, err := a.o.Hasher.CompareSource(ctx, a.o.Sources, u.Name, p.SourceHash)
@@ -111,7 +111,7 @@ func (a *Authenticator) useAppPassword(
 		return a.refuse(ctx, r.Password, "app-password-address")
 	case !permits(u.From, r.remote):
 		return a.refuse(ctx, r.Password, "address")
-	case u.Disabled, u.Locked():
+	case !u.MayLogIn():
 		return u, "", ErrDisabled
 	}
 	if a.o.Used != nil && time.Since(p.Used) >= useEvery {

@@ -82,7 +82,7 @@ func (a *Authenticator) trusted(ctx context.Context, r request, name string) (u 
 		return mailbox.User{}, "unknown-user", ErrCredentials
 	case err != nil:
 		return mailbox.User{}, "", err
-	case u.Disabled, u.Locked():
+	case !u.MayLogIn():
 		return u, "", ErrDisabled
 	case !permits(u.From, r.remote):
 		return u, "address", ErrAddress

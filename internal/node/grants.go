@@ -33,7 +33,7 @@ func (n *Node) endWithGrant(user string, why *mailbox.Error) {
 // credentials, the mail of a removed user could still be read.
 func (n *storeStage) bridgedAccess(ctx context.Context, user string) error {
 	u, err := n.local.User(ctx, user)
-	if err == nil && (u.Disabled || u.Locked()) {
+	if err == nil && !u.MayLogIn() {
 		return &mailbox.Error{Kind: mailbox.NoPerm, Op: "check user", Text: "user is disabled or locked"}
 	}
 	return err

@@ -152,7 +152,7 @@ func (l *logins) find(ctx context.Context, secret string, prolong bool) (n login
 	l.mu.Unlock()
 	key := n.key()
 	i := slices.IndexFunc(list, func(c mailbox.ConsoleLogin) bool { return c.Key == key })
-	if i < 0 || u.Disabled || u.Locked() || l.expired(list[i]) {
+	if i < 0 || !u.MayLogIn() || l.expired(list[i]) {
 		return login{}, false, nil
 	}
 	n.source = list[i].Source

@@ -191,7 +191,7 @@ func (s *Set) ownAccount(ctx context.Context, login, account string, e Entry) (m
 	case u.HasPassword():
 		reason = "the source names an account whose user has a password in the store"
 	default:
-		u.Disabled = u.Disabled || u.Locked() || e.NoLogin
+		u.Disabled = !u.MayLogIn() || e.NoLogin
 		u.From = e.From
 		return u, nil
 	}

@@ -152,7 +152,7 @@ func (s *Service) checkUser(ctx context.Context, account mailbox.AccountID, name
 		return u, err
 	case u.Account != account:
 		return u, errRenamed
-	case u.Disabled || u.Locked():
+	case !u.MayLogIn():
 		return u, errLocked
 	}
 	return u, nil

@@ -267,7 +267,7 @@ func (c *Coordinator) prepareLocalUser(ctx context.Context, name string, dryRun 
 	switch {
 	case err != nil && !missing:
 		return err
-	case u.Disabled || u.Locked():
+	case !u.MayLogIn():
 		return errors.New("the user is disabled or locked in the built-in store")
 	case u.Password != "":
 		return nil
