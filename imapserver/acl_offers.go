@@ -54,21 +54,39 @@ func (ac access) findOffer(name string, matches func(folder string) bool) (shari
 // claimRights gives the user the rights that others gave to the login name before the account
 // existed.
 func (ac access) claimRights() {
-	t := ac.shared()
-	if t == nil {
+	if ac.shared() == nil {
 		return
 	}
-	var changes []mailbox.RightsChange
-	for _, g := range t.Reserved(ac.user.Name) {
-		byAccount := mailbox.Grantee{User: ac.user.Account}
-		changes = append(changes,
-			mailbox.RightsChange{Mailbox: g.Mailbox, Owner: g.Owner, To: byAccount, Add: g.Rights},
-			mailbox.RightsChange{Mailbox: g.Mailbox, Owner: g.Owner, To: g.To, Remove: ^mailbox.Rights(0)})
+	changes, err := ac.claims()
+	if err == nil && len(changes) > 0 {
+		err = ac.storeRights(changes...)
 	}
-	if len(changes) == 0 {
-		return
-	}
-	if err := ac.storeRights(changes...); err != nil {
+	if err != nil && !isBye(err) {
 		ac.client.logFailure(zerolog.WarnLevel, "LOGIN", err, "the user does not have the rights yet that others gave to this name")
 	}
+}
+
+// claims returns the changes for claimRights.
+func (ac access) claims() (changes []mailbox.RightsChange, err error) {
+	reserved := ac.shared().Reserved(ac.user.Name)
+	if len(reserved) == 0 {
+		return nil, nil
+	}
+	if err := ac.client.confirmLogin(); err != nil { // the name may no longer be this account's
+		return nil, err
+	}
+	byAccount := mailbox.Grantee{User: ac.user.Account}
+	for _, r := range reserved {
+		if err := ac.confirmGrants(r.Owner, r.Mailbox); err != nil {
+			return nil, err
+		}
+		for _, g := range ac.shared().Grants(r.Mailbox) {
+			if g.To == r.To {
+				changes = append(changes,
+					mailbox.RightsChange{Mailbox: g.Mailbox, Owner: g.Owner, To: byAccount, Add: g.Rights},
+					mailbox.RightsChange{Mailbox: g.Mailbox, Owner: g.Owner, To: g.To, Remove: ^mailbox.Rights(0)})
+			}
+		}
+	}
+	return changes, nil
 }

@@ -92,9 +92,12 @@ func (c *client) setActivity(a ending.Activity) error {
 	return nil
 }
 
-// checkStopped returns the BYE for a long command that only reads, and whose time is up. Any goroutine may
-// call it.
+// checkStopped returns the BYE for a long command that only reads, if its time is up or its login was
+// revoked. Any goroutine may call it.
 func (c *client) checkStopped() error {
+	if err := c.revocation(); err != nil {
+		return err
+	}
 	lateInShutdown := c.work.Closing() && c.srv.closing.Err() != nil // its limit would leave no time for BYE
 	if lateInShutdown && c.thunderbird() == nil || c.work.Stopped() {
 		return c.plannedBye()

@@ -113,7 +113,7 @@ func (c *client) asActor(ctx context.Context) context.Context {
 
 // passwordInStore reports whether the store decides on the client's login. This is so for local
 // users and for bridged ones.
-func (c *client) passwordInStore() bool { return c.password != 0 }
+func (c *client) passwordInStore() bool { return c.stored != nil }
 
 // bridged reports whether the client has logged in to a backend with an app password.
 func (c *client) bridged() bool { return c.passwordInStore() && c.credential != nil }
@@ -134,10 +134,15 @@ func (c *client) outdated(u mailbox.User, err error) *byeError {
 	return c.compareUser(u, err, c.loggedInWith)
 }
 
-// compareUser is outdated with a value for logincheck.Login.Used. A connection that stays loses the
-// aliases that u does not have.
+// compareUser is outdated with a value for logincheck.Login.Used.
 func (c *client) compareUser(u mailbox.User, err error, used func(hash string) bool) *byeError {
-	why := byeOf(c.checkLogin(u, err, used))
+	return c.applyVerdict(c.checkLogin(u, err, used), &u)
+}
+
+// applyVerdict returns the BYE for a result of checkLogin, or nil. A connection that stays loses the
+// aliases that u does not have.
+func (c *client) applyVerdict(verdict logincheck.Verdict, u *mailbox.User) *byeError {
+	why := byeOf(verdict)
 	if why == nil && c.dropAliases(u.Aliases) {
 		return errAlias
 	}
@@ -157,9 +162,6 @@ func (c *client) checkLogin(u mailbox.User, err error, used func(hash string) bo
 	}
 	return login.Compare(c.loginCtx(), c.srv.opts.Store, u, err)
 }
-
-// loggedInWith reports whether the client has logged in with the password of this hash.
-func (c *client) loggedInWith(hash string) bool { return c.srv.passwordFingerprint(hash) == c.password }
 
 // dropAliases takes the aliases from the connection that its user no longer has. It reports whether
 // one of them has rights on a mailbox, which the client may have selected or be notified of.

@@ -98,12 +98,11 @@ func (c *conn) respondToTransfer(to *mailstore.Info, mode copyMode, done mailsto
 // one transaction, but only within an account, and with the flags that the owner sees.
 func (c *conn) transfer(to *mailstore.Info, uids imap.UIDSet, mode copyMode) (mailstore.Copied, error) {
 	privateSeen := c.session.view.HasPrivateSeen() || c.access().hasPrivateSeen(to)
-	rights := c.access().rightsOn(to)
-	keepsFlags := rights.Has(mailbox.RightSeen | mailbox.RightWrite | mailbox.RightDelete)
+	keepsFlags := c.access().rightsOn(to).Has(mailbox.RightSeen | mailbox.RightWrite | mailbox.RightDelete)
 	ctx, from := c.ctx(), c.session.box
 	switch {
 	case c.srv.opts.Sharing != nil && (to.Account != c.session.account || privateSeen || !keepsFlags):
-		done, err := c.copyAcross(ctx, to, uids, rights)
+		done, err := c.copyAcross(ctx, to, uids)
 		if err == nil && mode == moving {
 			// The copies are durable. If the server stops now, the messages are in both mailboxes.
 			done.Expunge, err = c.expungeOriginals(ctx, from, done.Source)
@@ -117,7 +116,7 @@ func (c *conn) transfer(to *mailstore.Info, uids imap.UIDSet, mode copyMode) (ma
 
 // copyAcross copies messages from the selected mailbox to any other one, all or none. Flags that
 // the user's rights there do not allow are not copied (RFC 4314 §4).
-func (c *conn) copyAcross(ctx context.Context, to *mailstore.Info, uids imap.UIDSet, rights mailbox.Rights) (mailstore.Copied, error) {
+func (c *conn) copyAcross(ctx context.Context, to *mailstore.Info, uids imap.UIDSet) (mailstore.Copied, error) {
 	var done mailstore.Copied
 	from := c.session.box
 	st := c.srv.settings.Load()
@@ -149,17 +148,17 @@ func (c *conn) copyAcross(ctx context.Context, to *mailstore.Info, uids imap.UID
 			if inUse > st.AppendMemory && len(list) > 0 {
 				return done, tooMany
 			}
-			list = append(list, mailstore.Incoming{
-				Draft:    draft,
-				Flags:    rights.Limit(mailbox.Flags{}, r.Flags),
-				Received: r.Received,
-			})
+			list = append(list, mailstore.Incoming{Draft: draft, Flags: r.Flags, Received: r.Received})
 			uidset.Add(&done.Source, r.UID)
 		}
 	}
 	if len(list) == 0 {
 		return done, nil
 	}
+	if err := c.confirmCommand(); err != nil { // reading the messages may have taken long
+		return mailstore.Copied{}, err
+	}
+	c.limitFlags(to, list)
 	seen := c.withoutSeen(to, list)
 	added, err := c.srv.opts.Store.Append(ctx, to.ID, list)
 	if err != nil {
@@ -184,6 +183,9 @@ func (c *conn) receiveCopy(ctx context.Context, box mailbox.ID, uid imap.UID) (m
 func (c *conn) expungeOriginals(ctx context.Context, box mailbox.ID, uids imap.UIDSet) (last *mailbox.Change, err error) {
 	markDeleted := mailstore.FlagUpdate{Op: imap.StoreFlagsAdd, Flags: mailbox.Flags{System: mailbox.Deleted}}
 	for chunk := range uidset.Chunks(uids, mailstore.ChunkSize) {
+		if err := c.recheckCommand(); err != nil {
+			return last, err
+		}
 		if _, err := c.srv.opts.Store.UpdateFlags(ctx, box, chunk, markDeleted); err != nil {
 			return last, err
 		}

@@ -48,7 +48,7 @@ func (c *conn) restrictedCommand(name string) (command, error) {
 	spec := commands[name]
 	switch {
 	case c.state == selected && (name == "STORE" || name == "UID STORE"):
-		return command{numbers: spec.numbers, onSelected: reads, run: (*conn).ignoreStore}, nil
+		return command{numbers: spec.numbers, onSelected: reads, trusted: always, run: (*conn).ignoreStore}, nil
 	case name == "MYRIGHTS" && c.account.onBackend():
 		return command{run: (*conn).passMyRights}, nil
 	case name == "MYRIGHTS" && !c.lacks(spec.needs):

@@ -38,10 +38,12 @@ type searcher struct {
 type searcherClient interface {
 	waitingClient
 	stoppable
+	confirmMessages(uids imap.UIDSet) error
 	flagsAtOnce() uint32
 	loadsFlags() bool
 	log(e *zerolog.Event) *zerolog.Event
 	logFailure(level zerolog.Level, command string, err error, what string)
+	recheckReading() error
 	untagged(kind imap.StatusResponseType, code imap.ResponseCode, text string)
 	visitor(isGuest bool) mailbox.AccountID
 	writeNewKeywords()
@@ -126,7 +128,20 @@ func (sr *searcher) find(s *search, keys imapwire.SearchAnd) (found, error) {
 	if err := s.compile(keys); err != nil {
 		return found{}, err
 	}
-	candidates, err := sr.account.messages.sift(sr, sr.session.view.ResolveUIDs(s.within).UIDs, s.filter(keys, mailstore.Filter{}))
+	uids := sr.session.view.ResolveUIDs(s.within).UIDs
+	if err := sr.client.confirmMessages(uids); err != nil {
+		return found{}, err
+	}
+	result, err := sr.findAmong(s, keys, uids)
+	if err != nil {
+		return result, err
+	}
+	return result, sr.client.recheckReading()
+}
+
+// findAmong continues find with a compiled search.
+func (sr *searcher) findAmong(s *search, keys imapwire.SearchAnd, uids imap.UIDSet) (found, error) {
+	candidates, err := sr.account.messages.sift(sr, uids, s.filter(keys, mailstore.Filter{}))
 	if err != nil || len(candidates) == 0 {
 		return found{}, err
 	}

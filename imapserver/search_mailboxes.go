@@ -137,5 +137,12 @@ func (sr *searcher) findUnselected(box *mailstore.Info, keys imapwire.SearchAnd,
 		result, err = q.find(ctx, box, deadline)
 		return err
 	})
-	return result, err
+	if err != nil || len(result.uids) == 0 {
+		return found{}, err
+	}
+	isReadable, err := sr.access.confirmReadable(box)
+	if err != nil || !isReadable {
+		return found{}, err
+	}
+	return result, nil
 }

@@ -36,7 +36,8 @@ type Server struct {
 	badCommands  badCommands
 	opened       openedMailboxes
 	userChanges  *userChanges
-	seed         maphash.Seed  // of passwordFingerprint
+	marks        userMarks
+	seed         maphash.Seed
 	name         string        // random; all login IDs begin with it
 	logins       atomic.Uint64 // number of the last login
 	agents       atomic.Bool   // an administrator has logged in for a user

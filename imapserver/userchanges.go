@@ -136,3 +136,12 @@ func (s *Server) LoggedOut(ctx context.Context, user string, start time.Time) (i
 		}
 	}
 }
+
+// CountEnded adds connections of other protocols to the result of LoggedOut. Call it before OnEvents gets
+// the event that has ended them.
+func (s *Server) CountEnded(user string, connections int) {
+	l := s.userChanges
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	l.user(user).ended += connections
+}

@@ -320,10 +320,10 @@ func (o CreateShared) do(ctx context.Context, s *Service) (None, error) {
 	if err != nil {
 		return None{}, err
 	}
-	acl, err := s.Store.ACLOf(ctx, []mailbox.AccountID{u.Account})
-	if err == nil {
-		_, err = mailstore.InheritRights(ctx, s.Store, s.Store, &created, sharing.NewTable(acl).Grants)
-	}
+	_, err = mailstore.InheritRights(ctx, s.Store, s.Store, &created, func(parent *mailstore.Info) ([]mailbox.Grant, error) {
+		grants, err := s.Store.GrantsOn(ctx, parent.ID)
+		return sharing.NewTable(mailbox.ACL{Grants: grants}).Grants(parent.ID), err
+	})
 	return None{}, err
 }
 

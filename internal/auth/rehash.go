@@ -23,6 +23,12 @@ func (h *Hasher) rehash(ctx context.Context, old, password string) (string, erro
 	return h.compute(ctx, password, salt)
 }
 
+// IsRehash reports whether a login has replaced the hash earlier by stored. It returns false if ctx ends.
+func (h *Hasher) IsRehash(ctx context.Context, stored, earlier string) bool {
+	is, _ := h.standsFor(ctx, stored, earlier)
+	return is
+}
+
 // standsFor reports whether stored is the hash other, or has replaced it by rehash.
 func (h *Hasher) standsFor(ctx context.Context, stored, other string) (bool, error) {
 	if stored == other {

@@ -21,6 +21,10 @@ type ACLs interface {
 	// GrantsOn returns the part of ACL with the rights on one mailbox.
 	GrantsOn(ctx context.Context, box mailbox.ID) ([]mailbox.Grant, error)
 
+	// RightsOf returns the part of ACL that may give one user rights on some mailboxes: the groups of
+	// the user, and the grants on these mailboxes to the user's account and to any group or name.
+	RightsOf(ctx context.Context, user mailbox.AccountID, boxes []mailbox.ID) (mailbox.ACL, error)
+
 	// ChangeRights changes rights and publishes EventACLChanged. It does not check that the mailbox
 	// and the grantee exist. The rights end when the mailbox is deleted.
 	ChangeRights(ctx context.Context, c mailbox.RightsChange) error
@@ -45,7 +49,7 @@ func Parent(ctx context.Context, s Mailboxes, account mailbox.AccountID, name st
 // InheritRights gives all users the same rights on a new mailbox as on its Parent, and makes \Seen
 // private if it is private there. The function grants returns the rights on a mailbox. The result
 // tells whether there were any.
-func InheritRights(ctx context.Context, s Mail, acls ACLs, created *Info, grants func(mailbox.ID) []mailbox.Grant) (bool, error) {
+func InheritRights(ctx context.Context, s Mail, acls ACLs, created *Info, grants func(parent *Info) ([]mailbox.Grant, error)) (bool, error) {
 	parent, err := Parent(ctx, s, created.Account, created.Name)
 	if mailbox.KindOf(err) == mailbox.NonExistent {
 		return false, nil
@@ -58,7 +62,10 @@ func InheritRights(ctx context.Context, s Mail, acls ACLs, created *Info, grants
 			return false, err
 		}
 	}
-	list := grants(parent.ID)
+	list, err := grants(&parent)
+	if err != nil {
+		return false, err
+	}
 	for _, g := range list {
 		change := mailbox.RightsChange{Mailbox: created.ID, Owner: created.Account, To: g.To, Add: g.Rights}
 		if err := acls.ChangeRights(ctx, change); err != nil {

@@ -38,10 +38,7 @@ func (n *Node) newAuthenticator(c *config.Config, tokens auth.Tokens) *auth.Auth
 	if err := n.loginMemory.Load(n.addressFile); err != nil {
 		n.log.Warn().Err(err).Msg("the known addresses of users cannot be read")
 	}
-	a := auth.New(o)
-	// Sync: the old password must be invalid once the change is acknowledged.
-	n.subscribe("auth", eventbus.Sync, a.OnEvents, a.ForgetAll)
-	return a
+	return auth.New(o)
 }
 
 // recipientName implements auth.Options.Recipient. The LMTP server is created after the
@@ -115,10 +112,17 @@ func newHasher(c *config.Config, memory *sharedlogins.Memory) (*auth.Hasher, err
 // endOutdatedLogins makes the node end the connections that have more rights than a new login would
 // get.
 func (n *Node) endOutdatedLogins() {
+	mark := func(events []mailbox.Event) {
+		n.auth.OnEvents(events) // must be first: a login from the cache would count as newer than the mark
+		n.imap.MarkUsers(events)
+	}
+	// Inline: the old password and its sessions must be useless once the change is acknowledged.
+	n.subscribe("auth", eventbus.Inline, mark, n.auth.ForgetAll)
+
 	changed := func(events []mailbox.Event) {
 		n.auth.OnEvents(events) // must be first: otherwise a client could log in again with the old password
-		n.imap.OnEvents(events)
 		n.passthroughLogins.onEvents(events)
+		n.imap.OnEvents(events) // must be last: it completes the count of the ended connections
 	}
 	lost := func() {
 		n.auth.ForgetAll()

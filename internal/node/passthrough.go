@@ -112,7 +112,8 @@ func (r *passthroughLogins) onEvents(events []mailbox.Event) {
 	for _, e := range events {
 		switch {
 		case e.EndsConnections():
-			r.endOutdated(func(s *passthrough.Session) bool { return concernsSession(e, s) })
+			ended := r.endOutdated(func(s *passthrough.Session) bool { return concernsSession(e, s) })
+			r.node.imap.CountEnded(e.Name, ended)
 		case e.Kind == mailbox.EventCredentialsChanged:
 			r.compareRights(e.Account)
 		}
@@ -131,14 +132,20 @@ func concernsSession(e mailbox.Event, s *passthrough.Session) bool {
 	return s.Login.Agent != nil && s.Login.Agent.Account == e.Account
 }
 
-// endOutdated ends the matching sessions whose clients could not log in again in the same way.
-func (r *passthroughLogins) endOutdated(match func(*passthrough.Session) bool) {
+// endOutdated ends the matching sessions whose clients could not log in again in the same way. It
+// returns the number of those that were logged in.
+func (r *passthroughLogins) endOutdated(match func(*passthrough.Session) bool) (ended int) {
 	r.changes.Add(1)
 	for _, s := range r.node.passthrough.Sessions(match) {
-		if r.outdated(context.Background(), &s.Login) {
-			s.End(frontend.Changed)
+		if !r.outdated(context.Background(), &s.Login) {
+			continue
+		}
+		s.End(frontend.Changed)
+		if s.ID != "" {
+			ended++
 		}
 	}
+	return ended
 }
 
 // compareRights follows a change that leaves the user's passwords valid. Such a change can only

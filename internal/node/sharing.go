@@ -21,7 +21,8 @@ func (n *storeStage) watchRights(c *config.Config) *sharing.Watcher {
 		return nil
 	}
 	rights := sharing.Watch(n.local, n.log)
-	n.subscribe("sharing", eventbus.Sync, rights.OnEvents, rights.Lost) // Sync: the handler only wakes a goroutine
+	// Inline: guests must know of a revocation before it is acknowledged. The handler only wakes a goroutine.
+	n.subscribe("sharing", eventbus.Inline, rights.OnEvents, rights.Lost)
 	ctx, cancel := context.WithTimeout(context.Background(), firstRights)
 	defer cancel()
 	if err := rights.Refresh(ctx); err != nil {

@@ -32,6 +32,8 @@ type Decoder struct {
 	PassOn bool
 	// Observer, if set, sees all input.
 	Observer Observer
+	// Checker, if set, can refuse each command whose arguments have arrived.
+	Checker Checker
 
 	r *bufio.Reader
 	// err is the first error in the arguments of the current command. The line seems to be at its end
@@ -126,10 +128,21 @@ func (d *Decoder) End() error {
 	if !d.open || d.pos != len(d.seg) {
 		d.syntax("unexpected text at end of command")
 	}
-	if d.err == nil {
-		d.close()
+	if d.err != nil {
+		return d.err
 	}
-	return d.err
+	d.close()
+	if d.Checker == nil {
+		return nil
+	}
+	return d.Checker.CheckCommand()
+}
+
+// A Checker decides whether a command may run.
+type Checker interface {
+	// CheckCommand is called when a command has been read to its end, including all literals. Its
+	// result is that of the Decoder's method which has read the end.
+	CheckCommand() error
 }
 
 // fail keeps the first error of a command.

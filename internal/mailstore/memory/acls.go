@@ -63,6 +63,17 @@ func (s *Store) GrantsOn(ctx context.Context, box mailbox.ID) ([]mailbox.Grant, 
 	return slices.DeleteFunc(acl.Grants, func(g mailbox.Grant) bool { return g.Mailbox != box }), err
 }
 
+// RightsOf implements mailstore.ACLs.
+func (s *Store) RightsOf(ctx context.Context, user mailbox.AccountID, boxes []mailbox.ID) (mailbox.ACL, error) {
+	acl, err := s.ACL(ctx)
+	acl.Grants = slices.DeleteFunc(acl.Grants, func(g mailbox.Grant) bool {
+		isForOtherUser := g.To.Group == "" && g.To.User != user
+		return isForOtherUser || !slices.Contains(boxes, g.Mailbox)
+	})
+	acl.Members = slices.DeleteFunc(acl.Members, func(m mailbox.Member) bool { return m.User != user })
+	return acl, err
+}
+
 // ChangeRights implements mailstore.ACLs.
 func (s *Store) ChangeRights(ctx context.Context, c mailbox.RightsChange) error {
 	return s.write(ctx, "ChangeRights", func(t *tx) error {

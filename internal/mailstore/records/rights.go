@@ -2,6 +2,9 @@ package records
 
 import (
 	"context"
+	"slices"
+	"strconv"
+	"strings"
 
 	"github.com/starling-mail/starling/mailbox"
 )
@@ -32,6 +35,32 @@ func (s *Store) GrantsOn(ctx context.Context, box mailbox.ID) ([]mailbox.Grant, 
 	var acl mailbox.ACL
 	err := s.db.Read(ctx, "read rights", s.grants(&acl, ` WHERE g.mailbox = $1`, box[:]))
 	return acl.Grants, err
+}
+
+// mailboxesAtOnce is the number of mailboxes in a statement of RightsOf that has more than one.
+const mailboxesAtOnce = 64
+
+// RightsOf implements mailstore.ACLs.
+func (s *Store) RightsOf(ctx context.Context, user mailbox.AccountID, boxes []mailbox.ID) (mailbox.ACL, error) {
+	var acl mailbox.ACL
+	list := []Statement{s.members(&acl, ` WHERE g.member = $1`, user[:])}
+	for some := range slices.Chunk(boxes, mailboxesAtOnce) {
+		// Statements are prepared for each text, so there are only two lengths.
+		length := mailboxesAtOnce
+		if len(some) == 1 {
+			length = 1
+		}
+		args := []any{user[:]}
+		placeholders := make([]string, length)
+		for i := range length {
+			args = append(args, some[i%len(some)][:])
+			placeholders[i] = "$" + strconv.Itoa(len(args))
+		}
+		where := ` WHERE (g.member = $1 OR g.user_group <> '') AND g.mailbox IN (` + strings.Join(placeholders, ", ") + `)`
+		list = append(list, s.grants(&acl, where, args...))
+	}
+	err := s.db.Read(ctx, "read rights", list...)
+	return acl, err
 }
 
 // grants returns the statement that adds the rights which the WHERE clause selects to acl.

@@ -1,6 +1,6 @@
 // Package sharing decides which mailboxes of other users a user can see, under which names, and
-// with which rights (RFC 4314). Each node keeps all rights in memory, so these decisions need no
-// query of the store. A [Watcher] replaces the [Table] when rights change on any node.
+// with which rights (RFC 4314). Each node keeps all rights in memory, in a [Table]. A
+// [Watcher] replaces it when rights change on any node, and compares parts of it with the store.
 package sharing
 
 import (
@@ -185,18 +185,25 @@ func valid(g *mailbox.Grant) bool {
 // isAnswer reports whether a grant only records that a user has accepted or declined its owner.
 func isAnswer(g *mailbox.Grant) bool { return g.Rights&(mailbox.Accepted|mailbox.Declined) != 0 }
 
-// indexMailboxes adds grants to byMailbox and answers, which have none for their mailboxes.
-func (t *Table) indexMailboxes(owner mailbox.AccountID, grants []mailbox.Grant) {
+// byMailbox returns the valid grants on each mailbox.
+func byMailbox(grants []mailbox.Grant) map[mailbox.ID][]mailbox.Grant {
 	boxes := make(map[mailbox.ID][]mailbox.Grant)
 	for _, g := range grants {
-		if isAnswer(&g) {
-			t.answers.own(t, answer{owner, g.To.User})[answer{owner, g.To.User}] = g.Rights
-		}
 		if valid(&g) {
 			boxes[g.Mailbox] = append(boxes[g.Mailbox], g)
 		}
 	}
-	for box, list := range boxes {
+	return boxes
+}
+
+// indexMailboxes adds grants to byMailbox and answers, which have none for their mailboxes.
+func (t *Table) indexMailboxes(owner mailbox.AccountID, grants []mailbox.Grant) {
+	for _, g := range grants {
+		if isAnswer(&g) {
+			t.answers.own(t, answer{owner, g.To.User})[answer{owner, g.To.User}] = g.Rights
+		}
+	}
+	for box, list := range byMailbox(grants) {
 		slices.SortFunc(list, func(a, b mailbox.Grant) int { return cmp.Compare(a.ToName, b.ToName) })
 		t.byMailbox.own(t, box)[box] = list
 	}
@@ -238,14 +245,14 @@ func (t *Table) indexOwner(o Owner, grants []mailbox.Grant, grantees map[mailbox
 	}
 }
 
-// grantees calls do for the user and for each group of the user.
-func (t *Table) grantees(u User, do func(mailbox.Grantee)) {
+// eachGrantee calls do for the user and for each group of the user. groups are those with chosen members.
+func eachGrantee(u User, groups []string, do func(mailbox.Grantee)) {
 	do(mailbox.Grantee{User: u.Account})
 	do(mailbox.Grantee{Group: mailbox.Anyone})
 	if domain := mailbox.DomainQuota(u.Name); domain != "" {
 		do(mailbox.Grantee{Group: domain})
 	}
-	for _, group := range t.groups.get(u.Account) {
+	for _, group := range groups {
 		do(mailbox.Grantee{Group: group})
 	}
 	for _, alias := range u.Aliases {
@@ -268,15 +275,19 @@ func (t *Table) keeper(u User) (Owner, bool) {
 // Rights returns the rights of a user on a mailbox in the account of another user: those that the
 // user and all groups of the user have together. For the user's own mailboxes the result is not
 // valid.
-func (t *Table) Rights(u User, owner mailbox.AccountID, box mailbox.ID) (r mailbox.Rights) {
+func (t *Table) Rights(u User, owner mailbox.AccountID, box mailbox.ID) mailbox.Rights {
 	if k, ok := t.keeper(u); ok && k.Account == owner {
 		return mailbox.AllRights
 	}
-	grants := t.byMailbox.get(box)
+	return granted(u, t.groups.get(u.Account), t.byMailbox.get(box))
+}
+
+// granted returns the rights that the grants on one mailbox give to a member of these groups.
+func granted(u User, groups []string, grants []mailbox.Grant) (r mailbox.Rights) {
 	if len(grants) == 0 {
 		return 0
 	}
-	t.grantees(u, func(to mailbox.Grantee) {
+	eachGrantee(u, groups, func(to mailbox.Grantee) {
 		for i := range grants {
 			if grants[i].To == to {
 				r |= grants[i].Rights
@@ -319,7 +330,7 @@ func isSameSlice(a, b []mailbox.Grant) bool {
 // TrustsDomain.
 func (t *Table) Offers(u User) []Offer {
 	found := make(map[Owner]Offer)
-	t.grantees(u, func(to mailbox.Grantee) {
+	eachGrantee(u, t.groups.get(u.Account), func(to mailbox.Grantee) {
 		for _, s := range t.owners.get(to) {
 			if s.Account == u.Account {
 				continue

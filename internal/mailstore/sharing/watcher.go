@@ -20,6 +20,7 @@ type Source interface {
 	ACL(ctx context.Context) (mailbox.ACL, error)
 	ACLOf(ctx context.Context, accounts []mailbox.AccountID) (mailbox.ACL, error)
 	GrantsOn(ctx context.Context, box mailbox.ID) ([]mailbox.Grant, error)
+	RightsOf(ctx context.Context, user mailbox.AccountID, boxes []mailbox.ID) (mailbox.ACL, error)
 }
 
 // retryAfter is the pause before the next attempt to read the rights after an error.
@@ -34,7 +35,11 @@ type Watcher struct {
 	stop   context.CancelFunc
 	done   chan struct{} // closed when run has ended
 
-	reading sync.Mutex // held by Refresh, so that a newer table is never replaced by an older one
+	reading chan struct{} // holds a value during a read, so that an older table never replaces a newer one
+
+	// heard counts the changes that were announced, and grows only under mu. The table has the first
+	// applied of them.
+	heard, applied atomic.Uint64
 
 	mu       sync.Mutex
 	changed  []func()
@@ -52,6 +57,7 @@ func Watch(source Source, log zerolog.Logger) *Watcher {
 		source:   source,
 		log:      log,
 		wake:     make(chan struct{}, 1),
+		reading:  make(chan struct{}, 1),
 		stop:     stop,
 		done:     make(chan struct{}),
 		outdated: make(map[mailbox.AccountID]bool),
@@ -104,6 +110,7 @@ func (w *Watcher) expire(accounts ...mailbox.AccountID) {
 	for _, a := range accounts {
 		w.outdated[a] = true
 	}
+	w.heard.Add(1)
 	w.mu.Unlock()
 	pause.Wake(w.wake)
 }
@@ -112,6 +119,7 @@ func (w *Watcher) expire(accounts ...mailbox.AccountID) {
 func (w *Watcher) expireMailbox(owner mailbox.AccountID, box mailbox.ID) {
 	w.mu.Lock()
 	w.outdatedBoxes[box] = owner
+	w.heard.Add(1)
 	w.mu.Unlock()
 	pause.Wake(w.wake)
 }
@@ -120,13 +128,14 @@ func (w *Watcher) expireMailbox(owner mailbox.AccountID, box mailbox.ID) {
 func (w *Watcher) Lost() {
 	w.mu.Lock()
 	w.lost = true
+	w.heard.Add(1)
 	w.mu.Unlock()
 	pause.Wake(w.wake)
 }
 
 // Refresh reads all rights now.
 func (w *Watcher) Refresh(ctx context.Context) error {
-	return w.read(func(*Table) (*Table, error) {
+	return w.read(ctx, func(*Table) (*Table, error) {
 		acl, err := w.source.ACL(ctx)
 		return NewTable(acl), err
 	})
@@ -138,7 +147,7 @@ func (w *Watcher) Update(ctx context.Context, accounts ...mailbox.AccountID) err
 	accounts = slices.Clone(accounts)
 	slices.SortFunc(accounts, func(a, b mailbox.AccountID) int { return bytes.Compare(a[:], b[:]) })
 	accounts = slices.Compact(accounts)
-	return w.read(func(t *Table) (*Table, error) {
+	return w.read(ctx, func(t *Table) (*Table, error) {
 		acl, err := w.source.ACLOf(ctx, accounts)
 		if err != nil {
 			return nil, err
@@ -166,7 +175,7 @@ func (w *Watcher) UpdateMailboxes(ctx context.Context, owners map[mailbox.ID]mai
 }
 
 func (w *Watcher) updateMailbox(ctx context.Context, owner mailbox.AccountID, box mailbox.ID) error {
-	return w.read(func(t *Table) (*Table, error) {
+	return w.read(ctx, func(t *Table) (*Table, error) {
 		grants, err := w.source.GrantsOn(ctx, box)
 		if err != nil {
 			return nil, err
@@ -175,10 +184,24 @@ func (w *Watcher) updateMailbox(ctx context.Context, owner mailbox.AccountID, bo
 	})
 }
 
+// beginRead waits for the read in progress. Unless it fails, endRead must follow.
+func (w *Watcher) beginRead(ctx context.Context) error {
+	select {
+	case w.reading <- struct{}{}:
+		return nil
+	case <-ctx.Done():
+		return &mailbox.Error{Kind: mailbox.Unavailable, Op: "read rights", Err: context.Cause(ctx)}
+	}
+}
+
+func (w *Watcher) endRead() { <-w.reading }
+
 // read replaces the table by the result of next.
-func (w *Watcher) read(next func(*Table) (*Table, error)) error {
-	w.reading.Lock()
-	defer w.reading.Unlock()
+func (w *Watcher) read(ctx context.Context, next func(*Table) (*Table, error)) error {
+	if err := w.beginRead(ctx); err != nil {
+		return err
+	}
+	defer w.endRead()
 	t, err := next(w.table.Load())
 	if err != nil {
 		return err
@@ -196,6 +219,7 @@ func (w *Watcher) read(next func(*Table) (*Table, error)) error {
 // catchUp reads the rights that are outdated. After an error they still are.
 func (w *Watcher) catchUp(ctx context.Context) (err error) {
 	w.mu.Lock()
+	heard := w.heard.Load()
 	lost := w.lost
 	accounts := w.outdated
 	boxes := w.outdatedBoxes
@@ -217,8 +241,10 @@ func (w *Watcher) catchUp(ctx context.Context) (err error) {
 		maps.Copy(w.outdated, accounts)
 		maps.Copy(w.outdatedBoxes, boxes)
 		w.mu.Unlock()
+		return err
 	}
-	return err
+	w.applied.Store(heard)
+	return nil
 }
 
 func (w *Watcher) run(ctx context.Context) {

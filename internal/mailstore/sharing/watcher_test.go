@@ -64,6 +64,10 @@ func (s *source) GrantsOn(ctx context.Context, id mailbox.ID) ([]mailbox.Grant, 
 	return all.Grants, err
 }
 
+func (s *source) RightsOf(ctx context.Context, _ mailbox.AccountID, _ []mailbox.ID) (mailbox.ACL, error) {
+	return s.ACL(ctx)
+}
+
 // TestWatcher checks which events make a Watcher read the rights again, and that it tries again
 // after errors.
 func TestWatcher(t *testing.T) {

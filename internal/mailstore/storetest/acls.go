@@ -39,7 +39,24 @@ func (f *fixture) rights() (list []string) {
 		return list
 	}
 	f.equal("the rights of each account", text(parts), text(acl))
+	for _, m := range acl.Members {
+		f.equal("the rights of a member", text(f.rightsOf(m.User, nil)), text(partFor(acl, m.User, nil)))
+	}
+	many := make([]mailbox.ID, 100) // more than fit into one statement
+	for i := range many {
+		many[i] = mailbox.ID{byte(i), 1}
+	}
 	for _, g := range acl.Grants {
+		if !slices.Contains(many, g.Mailbox) {
+			many = append(many, g.Mailbox)
+		}
+	}
+	for _, g := range acl.Grants {
+		for _, user := range []mailbox.AccountID{g.To.User, g.Owner} {
+			for _, boxes := range [][]mailbox.ID{{g.Mailbox}, many} {
+				f.equal("the rights of a user", text(f.rightsOf(user, boxes)), text(partFor(acl, user, boxes)))
+			}
+		}
 		on, err := f.store.GrantsOn(f.ctx, g.Mailbox)
 		f.must(err)
 		want := slices.DeleteFunc(slices.Clone(acl.Grants), func(other mailbox.Grant) bool { return other.Mailbox != g.Mailbox })
@@ -51,6 +68,27 @@ func (f *fixture) rights() (list []string) {
 	}
 	slices.SortFunc(list, cmp.Compare)
 	return list
+}
+
+func (f *fixture) rightsOf(user mailbox.AccountID, boxes []mailbox.ID) mailbox.ACL {
+	acl, err := f.store.RightsOf(f.ctx, user, boxes)
+	f.must(err)
+	return acl
+}
+
+// partFor returns the result that RightsOf must have.
+func partFor(all mailbox.ACL, user mailbox.AccountID, boxes []mailbox.ID) (part mailbox.ACL) {
+	for _, g := range all.Grants {
+		if slices.Contains(boxes, g.Mailbox) && (g.To.User == user || g.To.Group != "") {
+			part.Grants = append(part.Grants, g)
+		}
+	}
+	for _, m := range all.Members {
+		if m.User == user {
+			part.Members = append(part.Members, m)
+		}
+	}
+	return part
 }
 
 // testACL changes rights and groups. Rights end with the mailbox, and come back with a restored

@@ -1,0 +1,199 @@
+package imapserver
+
+import (
+	"github.com/emersion/go-imap/v2"
+
+	"github.com/starling-mail/starling/internal/mailstore"
+	"github.com/starling-mail/starling/mailbox"
+)
+
+// A session's login and rights are copies, and a revocation reaches them late (promise P10 of
+// docs/internals/architecture.md). So they are confirmed at three points:
+//
+//   - when the arguments of a command have arrived, unless the table of commands trusts it,
+//   - after a mailbox of another user was looked up or listed,
+//   - after the session has learned of a message, and before it shows this message.
+//
+// To confirm, a session asks the store if other nodes use it too, or if this node has heard of a change
+// that may concern the session. To recheck, it asks only in the second case. That is cheap enough for each
+// step of a long command.
+//
+// The error is a byeError if the session must end. An error of the store is no revocation.
+
+// A commandChecker is a conn as an imapwire.Checker.
+type commandChecker conn
+
+// CheckCommand implements imapwire.Checker.
+func (checker *commandChecker) CheckCommand() error {
+	c := (*conn)(checker)
+	if c.trusted == nil || !c.trusted(c) {
+		return c.confirmCommand()
+	}
+	err := c.recheckLogin()
+	if isFatal(err) {
+		return err
+	}
+	return nil // such a command works without the store, or fails by itself
+}
+
+// These functions are values for command.trusted.
+
+func always(*conn) bool             { return true }
+func (c *conn) ownsSelected() bool  { return !c.guest() }
+func (c *conn) onlyExamining() bool { return c.session.readOnly }
+
+// confirmCommand returns an error if the user may no longer run the current command.
+func (c *conn) confirmCommand() error {
+	if err := c.confirmSession(); err != nil {
+		return err
+	}
+	if err := c.permitted(); err != nil {
+		return err
+	}
+	if c.named.ID.IsZero() {
+		return nil
+	}
+	ac := c.access()
+	if err := ac.readRights(ownerMap(&c.named)); err != nil {
+		return err
+	}
+	return refusal(ac.rightsOn(&c.named)|mailbox.RightLookup, c.needed, nil)
+}
+
+// recheckCommand precedes each step of a write in the selected mailbox.
+func (c *conn) recheckCommand() error {
+	if err := c.recheckSession(); err != nil {
+		return err
+	}
+	return c.permitted()
+}
+
+// confirmMessages precedes showing messages of the selected mailbox. It only rechecks if the session has
+// been confirmed since it has learned of them.
+func (c *conn) confirmMessages(uids imap.UIDSet) error {
+	if c.session.hasUnconfirmed(uids) {
+		if err := c.confirmSession(); err != nil {
+			return err
+		}
+	}
+	return c.recheckReading()
+}
+
+// recheckReading precedes each step of showing confirmed messages.
+func (c *conn) recheckReading() error {
+	if err := c.recheckSession(); err != nil {
+		return err
+	}
+	return c.checkGuest()
+}
+
+// hasUnconfirmed reports whether the client was told of one of these messages after the last confirmation.
+func (s *session) hasUnconfirmed(uids imap.UIDSet) bool {
+	_, told := s.view.Told()
+	for _, r := range uids {
+		if min(r.Stop, told) > s.confirmed {
+			return true
+		}
+	}
+	return false
+}
+
+// confirmSession confirms the login, and brings the rights on the selected mailbox up to date. The caller
+// must check these rights.
+func (c *conn) confirmSession() error {
+	if err := c.confirmLogin(); err != nil {
+		return err
+	}
+	s := c.session
+	if s == nil {
+		return nil
+	}
+	if s.guest {
+		if err := c.readSelectedRights(); err != nil {
+			return err
+		}
+	}
+	_, s.confirmed = s.view.Told()
+	return nil
+}
+
+// recheckSession is confirmSession for the changes of which this node has heard.
+func (c *conn) recheckSession() error {
+	err := c.recheckLogin()
+	if err != nil || !c.guest() {
+		return err
+	}
+	heard, isPending := c.srv.opts.Sharing.Pending()
+	if !isPending || heard == c.session.rightsHeard {
+		return nil
+	}
+	return c.readSelectedRights()
+}
+
+func (c *conn) readSelectedRights() error {
+	s := c.session
+	heard, _ := c.srv.opts.Sharing.Pending()
+	err := c.access().readRights(map[mailbox.ID]mailbox.AccountID{s.box: s.account})
+	if err == nil {
+		s.rightsHeard = heard
+	}
+	return err
+}
+
+// confirmReadable reports whether the user may still read a mailbox. It follows reading messages of which
+// the session may not have been told.
+func (ac access) confirmReadable(box *mailstore.Info) (bool, error) {
+	if !ac.foreign(box) {
+		return true, ac.client.confirmLogin()
+	}
+	err := ac.confirmRights(ownerMap(box))
+	return ac.rightsOn(box).Has(reads), err
+}
+
+// confirmFound follows the lookup of a mailbox. It confirms the user's rights if it is another user's.
+func (ac access) confirmFound(box *mailstore.Info) error {
+	// Without rights, the answer must take no longer than for a mailbox that does not exist.
+	if box.ID.IsZero() || !ac.foreign(box) || ac.rightsOn(box) == 0 {
+		return nil
+	}
+	return ac.confirmRights(ownerMap(box))
+}
+
+// confirmRights brings the user's rights on mailboxes up to date, which are mapped to their owners. It
+// confirms the login too, because aliases and administrators have rights.
+func (ac access) confirmRights(owners map[mailbox.ID]mailbox.AccountID) error {
+	if len(owners) == 0 {
+		return nil
+	}
+	if err := ac.client.confirmLogin(); err != nil {
+		return err
+	}
+	return ac.readRights(owners)
+}
+
+// readRights is confirmRights after the login was confirmed.
+func (ac access) readRights(owners map[mailbox.ID]mailbox.AccountID) error {
+	if !ac.tableMayLag() {
+		return nil
+	}
+	return ac.sharing.ConfirmRights(ac.client.ctx(), ac.sharer(), owners)
+}
+
+// confirmGrants brings the rights of all users on a mailbox up to date. It precedes each change of rights
+// that depends on them.
+func (ac access) confirmGrants(owner mailbox.AccountID, box mailbox.ID) error {
+	if !ac.tableMayLag() {
+		return nil
+	}
+	return ac.sharing.ConfirmGrants(ac.client.ctx(), owner, box)
+}
+
+// tableMayLag reports whether the node's table of rights may lack an acknowledged change.
+func (ac access) tableMayLag() bool {
+	_, isPending := ac.sharing.Pending()
+	return isPending || ac.sharedStore
+}
+
+func ownerMap(box *mailstore.Info) map[mailbox.ID]mailbox.AccountID {
+	return map[mailbox.ID]mailbox.AccountID{box.ID: box.Account}
+}
