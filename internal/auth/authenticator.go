@@ -141,6 +141,12 @@ func (a *Authenticator) Login(ctx context.Context, remote netip.Addr, user, pass
 	return a.LoginAs(ctx, remote, Credentials{User: user, Password: password})
 }
 
+// LoginUncached is Login for access that outlasts a connection. It does not use the cache, which may
+// have a password that another node has replaced.
+func (a *Authenticator) LoginUncached(ctx context.Context, remote netip.Addr, user, password string) (mailbox.User, error) {
+	return a.LoginAs(ctx, remote, Credentials{User: user, Password: password, uncached: true})
+}
+
 // LoginAs verifies credentials as Login does, and checks whether the user may act for c.Identity.
 // For a user of a backend, the backend decides. Of the other users, only administrators may act
 // for somebody else, and only if Options.AdminLogin is set. For everybody else, c.Identity must be

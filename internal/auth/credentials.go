@@ -34,6 +34,7 @@ type Credentials struct {
 	EnforcesReadOnly bool
 
 	appPasswordVerified bool
+	uncached            bool // see Authenticator.LoginUncached
 }
 
 // String hides the content, so that no password is logged by mistake.

@@ -19,7 +19,13 @@ func (a *Authenticator) verifyPassword(ctx context.Context, r request) (u mailbo
 			u, generation, cached = a.cachedLogin(r)
 		}
 	}
-	if cached {
+	if cached && r.mayActForOther() {
+		cached, err = a.isCurrent(ctx, u)
+		if err != nil {
+			return mailbox.User{}, "", err
+		}
+	}
+	if cached && !r.uncached {
 		a.counters.cached.Add(1)
 		return u, "", nil
 	}

@@ -112,7 +112,7 @@ func (s *Server) consoleLogin(ctx context.Context, remote netip.Addr, user, pass
 	if name, err := s.names.Normalize(user); err == nil && s.onUpstream(name) {
 		return mailbox.User{}, &mailbox.Error{Kind: mailbox.NonExistent, Op: "log in to the console"}
 	}
-	u, err := s.auth.Login(ctx, remote, user, password)
+	u, err := s.auth.LoginUncached(ctx, remote, user, password)
 	if err == nil {
 		s.lastLogins.record(&u, remote, "console")
 	}

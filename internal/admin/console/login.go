@@ -158,10 +158,6 @@ var (
 
 // verify checks the user's own password, and returns the user as stored, with the Source of the login.
 func (s *Server) verify(r *http.Request, c client, name, password string) (mailbox.User, error) {
-	before, err := s.findUser(r, name)
-	if err != nil && mailbox.KindOf(err) != mailbox.NonExistent && mailbox.KindOf(err) != mailbox.Cannot {
-		return mailbox.User{}, err
-	}
 	verified, err := s.o.Login(r.Context(), c.address, name, password)
 	if err != nil {
 		return mailbox.User{}, err
@@ -174,9 +170,7 @@ func (s *Server) verify(r *http.Request, c client, name, password string) (mailb
 		return mailbox.User{}, errAgent
 	case slices.ContainsFunc(u.AppPasswords, func(p mailbox.AppPassword) bool { return p.Hash == verified.Password }):
 		return mailbox.User{}, errAppPassword
-	case u.Password != verified.Password && u.Password != before.Password:
-		// The cache of logins may know an older hash of the same password. Otherwise this hash
-		// belongs to a password that was not verified.
+	case u.Account != verified.Account || u.Password != verified.Password: // this password was not verified
 		return mailbox.User{}, errChanged
 	}
 	u.Source = verified.Source

@@ -28,8 +28,8 @@ type Options struct {
 	Operator *mailbox.User
 	// Mail finds messages of a user.
 	Mail admin.MailWorks
-	// Login verifies a name and a password as auth.Authenticator.Login does. The address is the
-	// client's.
+	// Login verifies a name and a password as auth.Authenticator.LoginUncached does. The address is
+	// the client's.
 	Login func(ctx context.Context, remote netip.Addr, user, password string) (mailbox.User, error)
 	// Hasher tells whether a generated password is still valid.
 	Hasher *auth.Hasher
