@@ -31,7 +31,7 @@ rights cover all domains: they manage all users in the console, set quotas over 
 other users if auth.admin_login is set.
 
 --json and --csv also show the users' own limits. "imapd user import" reads both. They have no
-passwords: see "imapd user export".`,
+passwords: see "imapd user export". A locked user has "locked": true in JSON, and the hash "!" in CSV.`,
 		Args: noArguments,
 		RunE: func(cmd *cobra.Command, _ []string) error {
 			if a.json || asCSV {
@@ -74,6 +74,7 @@ type userRecord struct {
 	QuotaMailboxes string    `json:"quota_mailboxes,omitempty"`
 	Admin          bool      `json:"admin"`
 	Disabled       bool      `json:"disabled"`
+	Locked         bool      `json:"locked"`
 	HasPassword    bool      `json:"has_password"`
 	Created        time.Time `json:"created"`
 }
@@ -84,15 +85,13 @@ func (a *app) listForPrograms(asCSV bool) error {
 	if err != nil {
 		return err
 	}
-	for i := range listed {
-		listed[i].Secret = auth.Secret{}
-	}
-	if asCSV {
-		return userlist.WriteCSV(a.stdout, listed)
-	}
 	users, err := do(a, admin.ListUsers{})
 	if err != nil {
 		return err
+	}
+	if asCSV {
+		hidePasswords(listed, users)
+		return userlist.WriteCSV(a.stdout, listed)
 	}
 	limits := make(map[string]auth.ListedUser, len(listed))
 	for _, u := range listed {
@@ -104,12 +103,27 @@ func (a *app) listForPrograms(asCSV bool) error {
 			Aliases:     append([]string{}, u.Aliases...),
 			Admin:       u.Admin,
 			Disabled:    u.Disabled,
+			Locked:      u.Locked,
 			HasPassword: u.HasPassword,
 			Created:     u.Created,
 		}
 		r.Quota, r.QuotaMessages, r.QuotaMailboxes = userlist.FormatLimits(limits[u.Name].Quota)
 		return r
 	}))
+}
+
+// hidePasswords leaves only the locks of the users' secrets.
+func hidePasswords(listed []auth.ListedUser, users []admin.User) {
+	isLocked := make(map[string]bool, len(users))
+	for _, u := range users {
+		isLocked[u.Name] = u.Locked
+	}
+	for i := range listed {
+		listed[i].Secret = auth.Secret{}
+		if isLocked[listed[i].Name] {
+			listed[i].Secret = auth.Secret{}.Lock()
+		}
+	}
 }
 
 // A userLogin is a user in the output of "user logins --json".

@@ -35,7 +35,7 @@ func (l *reading) readRows(list *table.List) {
 	name, _ := list.First(nameColumns...)
 	l.Ignored = list.Unused(name, table.Password, table.Hash, table.HashKind, table.Aliases,
 		table.Quota, table.Messages, table.Mailboxes,
-		table.Admin, table.Disabled, table.Enabled, table.Status)
+		table.Admin, table.Disabled, table.Enabled, table.Status, table.Locked)
 	for _, name := range l.Ignored {
 		if strings.HasPrefix(strings.ToLower(name), "allow_") {
 			err := fmt.Errorf("the column %s would limit the users to networks, "+
@@ -82,6 +82,7 @@ func (l *reading) row(list *table.List, row table.Row) (u auth.ListedUser, err e
 	disabled := text(table.Disabled)
 	enabled := text(table.Enabled)
 	status := text(table.Status)
+	locked := text(table.Locked)
 	if err != nil {
 		return u, err
 	}
@@ -108,6 +109,13 @@ func (l *reading) row(list *table.List, row table.Row) (u auth.ListedUser, err e
 	}
 	if err != nil {
 		return u, err
+	}
+	isLocked, err := truth("locked", locked)
+	if err != nil {
+		return u, err
+	}
+	if isLocked != nil && *isLocked && !u.Secret.Locked() {
+		u.Secret = u.Secret.Lock()
 	}
 	if l.o.Source && u.Secret.Locked() { // as in a passwd-file
 		u.Secret = u.Secret.Unlock()

@@ -32,6 +32,7 @@ const (
 	Disabled                // yes or no
 	Enabled                 // yes or no
 	Status                  // a word such as "active" or "suspended"
+	Locked                  // yes or no; only in JSON, see findLocked
 	Note                    // written by "imapd user list" for people
 	columns
 )

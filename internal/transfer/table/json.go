@@ -48,8 +48,19 @@ func (l *List) readJSON(b []byte) error {
 	}
 	if !l.tryHeader(header) {
 		l.rows = nil
+		return nil
 	}
+	l.findLocked()
 	return nil
+}
+
+// findLocked finds the column Locked of "imapd user list --json". Without another field for Disabled,
+// "locked" means disabled, as in all other lists.
+func (l *List) findLocked() {
+	i := slices.Index(l.header, Field{Text: "locked"})
+	if i != l.at[Disabled] {
+		l.at[Locked] = i
+	}
 }
 
 // readObject reads the next value, which must be an object.
