@@ -164,10 +164,27 @@ func (k *lookup) apply(entry source.Location) error {
 	k.account.ServerUser = entry.User
 	k.account.LookupAuth = entryAuth(entry)
 	k.route.pinnedName = entry.User
+	k.useSpelling(entry)
 	if entry.User != "" || len(entry.Names) == 0 {
 		return nil
 	}
 	return k.rename(entry.Names)
+}
+
+// useSpelling gives a user whose password the source has verified the source's letter case, or else lower
+// case. The server may check no password, and may have another user with the client's capitals.
+func (k *lookup) useSpelling(entry source.Location) {
+	a := k.account
+	if !entry.PasswordChecked || a.Acting || a.MasterSuffix != "" {
+		return // an agent who may act for everybody chooses the name
+	}
+	spelling := entry.Spelling
+	i := slices.IndexFunc(entry.Names, func(name string) bool { return k.proxy.normalize(name) == a.Name })
+	if i >= 0 {
+		spelling = entry.Names[i]
+	}
+	a.Owner = loginroute.WithCase(a.Name, spelling)
+	a.StoreName = a.Owner
 }
 
 // entryAuth returns loginroute.Account.LookupAuth for an entry.

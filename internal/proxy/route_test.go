@@ -55,7 +55,7 @@ mute: | host=one nologin
 admin:{PLAIN}master | host=one
 `))
 	for _, c := range [][4]string{
-		{"imap", "Ada", "secret", "ada@example.org as Ada@example.org at one:993 tls"},
+		{"imap", "Ada", "secret", "ada@example.org as ada@example.org at one:993 tls"},
 		{"pop3", "ada", "secret", "ada@example.org as ada@example.org at one:110 starttls"},
 		{"smtp", "ada", "secret", "ada@example.org as ada@example.org at smtp.example.org:465 tls"},
 		{"sieve", "ada", "secret", "unavailable"},

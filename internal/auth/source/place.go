@@ -14,6 +14,8 @@ type Location struct {
 	auth.Place
 	// Names are the user's own names, as the source writes them. Empty: the login name.
 	Names []string
+	// Spelling is the login name as the source writes it, if that is known and Names is empty.
+	Spelling string
 	// HasPassword means that the source verifies this user's passwords, so the server may accept any.
 	HasPassword bool
 	// Verified means that the source has found the login's password right.
@@ -57,13 +59,16 @@ func (s *Source) Locate(ctx context.Context, l Login, fresh bool) (Location, err
 		mayHaveLeft := errors.Is(err, ErrUnknown) && e.othersHavePasswords
 		return Location{MayHaveLeft: mayHaveLeft}, s.refusal(l, err)
 	}
+	spelling := ""
 	if e.sameName {
+		spelling = e.Names[0]
 		e.Names = nil
 	}
 	verified := verify && e.hasPassword || e.Place.Password != ""
 	return Location{
 		Place:           e.Place,
 		Names:           e.Names,
+		Spelling:        spelling,
 		HasPassword:     e.hasPassword,
 		Verified:        verified,
 		PasswordChecked: verified || e.foundByPassword,
