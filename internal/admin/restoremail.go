@@ -135,6 +135,11 @@ func (r *restorer) restore(ctx context.Context, x MailReport) (n int, found []Ma
 	if err := to.find(ctx, r.to); err != nil {
 		return 0, nil, leftOut, err
 	}
+	if r.work.To == "" && to.id != box {
+		if err := r.checkReaders(ctx, box, &to); err != nil {
+			return 0, nil, leftOut, err
+		}
+	}
 	if to.created && r.work.To == "" {
 		if err := r.restoreUse(ctx, x, to.id); err != nil {
 			return 0, nil, leftOut, err
@@ -158,6 +163,15 @@ func (r *restorer) restore(ctx context.Context, x MailReport) (n int, found []Ma
 		err = damagedInBackup("restore mail", copier.damage)
 	}
 	return n, nil, leftOut, err
+}
+
+// checkReaders returns an error if the destination has readers whom a mailbox of the backup did not have.
+func (r *restorer) checkReaders(ctx context.Context, box mailbox.ID, to *destination) error {
+	earlier, err := r.from.GrantsOn(ctx, box)
+	if err != nil {
+		return err
+	}
+	return refuseNewReaders(ctx, r.to, to, earlier)
 }
 
 // begin finds out which messages a user has.
