@@ -82,6 +82,30 @@ admin:{PLAIN}master | host=one
 	}
 }
 
+// TestSpellingOfVerifiedUser: after the source has verified the password, the client's capitals do not choose
+// the account. They still do if the server verifies it.
+func TestSpellingOfVerifiedUser(t *testing.T) {
+	p := start(t, "", passwdFile(t, `
+ann:{PLAIN}secret | host=one
+McKay:{PLAIN}secret | host=one
+info:{PLAIN}secret | host=one user=Sales@example.org
+bob: | host=one
+`))
+	for written, want := range map[string]string{
+		"Ann":             "ann@example.org",
+		"ANN@EXAMPLE.ORG": "ann@example.org",
+		"mckay":           "McKay@example.org",
+		"MCKAY":           "McKay@example.org",
+		"Info":            "Sales@example.org",
+		"Bob":             "Bob@example.org",
+	} {
+		r, err := p.route("imap", written, "secret")
+		if err != nil || r.LoginName != want {
+			t.Errorf("%s: %s, want the name %s", written, describe(r, err), want)
+		}
+	}
+}
+
 // TestOtherDomainAndLookup: with strip_domain, another domain does not get round a user's entry.
 func TestOtherDomainAndLookup(t *testing.T) {
 	p := start(t, "address = 'home'\nstrip_domain = true", passwdFile(t, "ada:{PLAIN}secret | proxy=y\neve: | nologin\n"))

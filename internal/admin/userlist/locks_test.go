@@ -35,3 +35,28 @@ func TestLocksKeepPlainText(t *testing.T) {
 		}
 	}
 }
+
+// TestColumnLocked: it is the lock only beside "disabled" in JSON. In all other lists it means disabled.
+func TestColumnLocked(t *testing.T) {
+	for text, want := range map[string]struct{ locked, disabled bool }{
+		`[{"name": "al", "disabled": false, "locked": true}]`:                   {locked: true},
+		`[{"name": "al", "disabled": false, "locked": true, "password": "pw"}]`: {locked: true},
+		`[{"name": "al", "disabled": true, "locked": true}]`:                    {locked: true, disabled: true},
+		`[{"name": "al", "disabled": false, "locked": false}]`:                  {},
+		`[{"name": "al", "locked": true}]`:                                      {disabled: true},
+		"name,locked\nal,yes":                                                   {disabled: true},
+		"name,hash,aliases,quota,quota messages,admin,disabled\nal,!,,,,no,no":  {locked: true},
+	} {
+		for _, isSource := range []bool{false, true} {
+			list, err := Read(strings.NewReader(text+"\n"), Options{Source: isSource})
+			if err != nil || len(list.Ignored) > 0 {
+				t.Fatalf("%s: %v, or a column is ignored", text, err)
+			}
+			u := list.Users[0]
+			locked := u.Secret.Locked() || u.Restrictions.NoLogin
+			if locked != want.locked || *u.Disabled != want.disabled {
+				t.Errorf("%s: locked %v, disabled %v", text, locked, *u.Disabled)
+			}
+		}
+	}
+}

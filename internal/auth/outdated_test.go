@@ -1,0 +1,71 @@
+package auth
+
+import (
+	"errors"
+	"testing"
+
+	"github.com/starling-mail/starling/mailbox"
+)
+
+// TestLoginsThatTheCacheMustNotDecide: the Authenticator gets no event of these changes, like a node that is
+// cut off from the others.
+func TestLoginsThatTheCacheMustNotDecide(t *testing.T) {
+	for _, c := range []struct {
+		name               string
+		change             func(*testServer) error
+		actsForUser, isOwn bool // whether these logins still work
+	}{
+		{"nothing", func(*testServer) error { return nil }, true, true},
+		{"same password", func(s *testServer) error { return s.SetPassword(t.Context(), "root", "master") }, true, true},
+		{"password", func(s *testServer) error { return s.SetPassword(t.Context(), "root", "other") }, false, false},
+		{"lock", func(s *testServer) error { return s.Lock(t.Context(), "root") }, false, false},
+		{"disable", func(s *testServer) error { return s.Disable(t.Context(), "root") }, false, false},
+		{"removal", func(s *testServer) error { return s.Remove(t.Context(), "root") }, false, false},
+		{"alias", func(s *testServer) error { return s.SetAliases(t.Context(), "root", nil) }, false, false},
+		{"role", func(s *testServer) error { return s.update(t.Context(), "root", mailbox.UserChange{Admin: new(false)}) }, false, true},
+	} {
+		s := newTestServer(t, func(o *Options) {
+			o.AdminLogin = true
+			o.Throttle.Disabled = true
+		})
+		_, err := s.Add(t.Context(), NewUser{Name: "root", Password: "master", Aliases: []string{"boss"}, Admin: true})
+		if err == nil {
+			_, err = s.Login(t.Context(), testRemote, "boss", "master")
+		}
+		if err := errors.Join(err, c.change(s)); err != nil {
+			t.Fatal(err)
+		}
+		if _, err := s.Login(t.Context(), testRemote, "boss", "master"); err != nil {
+			t.Errorf("%s: the login is not in the cache: %v", c.name, err)
+		}
+		if _, err := s.Login(t.Context(), testRemote, "alice*boss", "master"); (err == nil) != c.actsForUser {
+			t.Errorf("%s: the login for a user gets %v", c.name, err)
+		}
+		if _, err := s.LoginUncached(t.Context(), testRemote, "boss", "master"); (err == nil) != c.isOwn {
+			t.Errorf("%s: the uncached login gets %v", c.name, err)
+		}
+	}
+}
+
+func TestIsRehash(t *testing.T) {
+	h := newTestHasher(t)
+	hashed, err := h.Hash(t.Context(), "secret")
+	if err != nil {
+		t.Fatal(err)
+	}
+	for _, earlier := range []string{hashed, "{SHA}5en6G6MezRroT3XKqkdPOmY/BfQ="} {
+		renewed, renewError := h.rehash(t.Context(), earlier, "secret")
+		setAgain, setError := h.Hash(t.Context(), "secret")
+		if err := errors.Join(renewError, setError); err != nil {
+			t.Fatal(err)
+		}
+		if !h.IsRehash(t.Context(), renewed, earlier) {
+			t.Errorf("the rehash of %s is not recognized", earlier)
+		}
+		for _, other := range []string{setAgain, "", mailbox.LockMark + renewed} {
+			if h.IsRehash(t.Context(), other, earlier) {
+				t.Errorf("%q counts as a rehash of %s", other, earlier)
+			}
+		}
+	}
+}
