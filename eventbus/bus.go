@@ -26,7 +26,8 @@ const (
 	// goroutine ends when the queue is empty.
 	Async
 	// Inline is Sync, even on an Async bus. It is for a listener that only moves events to a queue of
-	// its own, so Stats.Delivered does not count them. It is no value for Options.Delivery.
+	// its own or marks copies as outdated, so Stats.Delivered does not count them. It is no value for
+	// Options.Delivery.
 	Inline
 )
 

@@ -2,7 +2,6 @@ package auth
 
 import (
 	"context"
-	"slices"
 	"strings"
 
 	"github.com/starling-mail/starling/mailbox"
@@ -22,26 +21,6 @@ func (a *Authenticator) splitAgent(c Credentials) Credentials {
 	c.Identity = user
 	c.User = agent
 	return c
-}
-
-// mayActForOther reports whether the client may want to log in for another user.
-func (c Credentials) mayActForOther() bool { return c.Identity != "" && c.Identity != c.User }
-
-// isCurrent reports whether a login from the cache may act for others: the store must still have the same
-// password, names and role. This needs a query, but no hash.
-func (a *Authenticator) isCurrent(ctx context.Context, cached mailbox.User) (bool, error) {
-	if !cached.Admin {
-		return true, nil // actFor refuses it
-	}
-	u, err := a.o.Users.User(ctx, cached.Name)
-	if mailbox.KindOf(err) == mailbox.NonExistent {
-		return false, nil
-	}
-	if err != nil {
-		return false, err
-	}
-	sameUser := u.Account == cached.Account && u.Name == cached.Name && slices.Equal(u.Aliases, cached.Aliases)
-	return sameUser && u.Password == cached.Password && u.Admin && u.MayLogIn(), nil
 }
 
 // actFor returns the user with the name identity, if the user u may act for this user: only

@@ -2,6 +2,7 @@ package auth
 
 import (
 	"errors"
+	"net/netip"
 	"testing"
 
 	"github.com/starling-mail/starling/mailbox"
@@ -40,6 +41,19 @@ func TestLoginsThatTheCacheMustNotDecide(t *testing.T) {
 		}
 		if _, err := s.Login(t.Context(), testRemote, "alice*boss", "master"); (err == nil) != c.actsForUser {
 			t.Errorf("%s: the login for a user gets %v", c.name, err)
+		}
+		for name, login := range map[string]struct {
+			remote   netip.Addr
+			protocol string
+		}{
+			"POP3":          {testRemote, ProtocolPOP3},
+			"ManageSieve":   {testRemote, ProtocolSieve},
+			"filter server": {netip.IPv6Loopback(), ProtocolIMAP},
+		} {
+			_, err := s.LoginAs(t.Context(), login.remote, Credentials{User: "boss", Password: "master", Protocol: login.protocol})
+			if (err == nil) != c.isOwn {
+				t.Errorf("%s: the login of %s gets %v", c.name, name, err)
+			}
 		}
 		if _, err := s.LoginUncached(t.Context(), testRemote, "boss", "master"); (err == nil) != c.isOwn {
 			t.Errorf("%s: the uncached login gets %v", c.name, err)

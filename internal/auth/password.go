@@ -3,6 +3,7 @@ package auth
 import (
 	"cmp"
 	"context"
+	"slices"
 	"time"
 
 	"github.com/starling-mail/starling/mailbox"
@@ -19,7 +20,7 @@ func (a *Authenticator) verifyPassword(ctx context.Context, r request) (u mailbo
 			u, generation, cached = a.cachedLogin(r)
 		}
 	}
-	if cached && r.mayActForOther() {
+	if cached && a.needsCurrentUser(r) {
 		cached, err = a.isCurrent(ctx, u)
 		if err != nil {
 			return mailbox.User{}, "", err
@@ -42,6 +43,28 @@ func (a *Authenticator) cachedLogin(r request) (u mailbox.User, generation uint6
 	// A source has verified the login, and its file may have changed since.
 	a.noticeSourceChanges()
 	return a.cache.lookup(r.guess, r.remote, r.name, bySource)
+}
+
+// needsCurrentUser reports whether a login from the cache must be compared with the store. That is so for an
+// administrator who logs in for a user. It is also so for POP3 and ManageSieve, whose server opens the mail
+// with an administrator's login, so that no IMAP session confirms the user's own.
+func (a *Authenticator) needsCurrentUser(r request) bool {
+	mayActForOther := r.Identity != "" && r.Identity != r.User
+	return mayActForOther || r.Protocol == ProtocolPOP3 || r.Protocol == ProtocolSieve || a.mayBeFilterServer(r)
+}
+
+// isCurrent reports whether the store still has the password, names and role of a login from the cache.
+// This needs a query, but no hash.
+func (a *Authenticator) isCurrent(ctx context.Context, cached mailbox.User) (bool, error) {
+	u, err := a.o.Users.User(ctx, cached.Name)
+	if mailbox.KindOf(err) == mailbox.NonExistent {
+		return false, nil
+	}
+	if err != nil {
+		return false, err
+	}
+	sameUser := u.Account == cached.Account && u.Name == cached.Name && slices.Equal(u.Aliases, cached.Aliases)
+	return sameUser && u.Password == cached.Password && u.Admin == cached.Admin && u.MayLogIn(), nil
 }
 
 // verifyUncached lets the store check the password or, if it has none for the user, the sources.

@@ -47,7 +47,7 @@ func Parent(ctx context.Context, s Mailboxes, account mailbox.AccountID, name st
 }
 
 // InheritRights gives all users the same rights on a new mailbox as on its Parent, and makes \Seen
-// private if it is private there. The function grants returns the rights on a mailbox. The result
+// private if it is private there. The function grants returns the rights on the parent. The result
 // tells whether there were any.
 func InheritRights(ctx context.Context, s Mail, acls ACLs, created *Info, grants func(parent *Info) ([]mailbox.Grant, error)) (bool, error) {
 	parent, err := Parent(ctx, s, created.Account, created.Name)
