@@ -30,16 +30,17 @@ var countedCommands = []struct {
 	{"LIST", 1, nil, `LIST "" *`},
 	{"STATUS", 1, nil, "STATUS box# (MESSAGES UIDNEXT UNSEEN)"},
 	{"GETQUOTAROOT", 2, nil, "GETQUOTAROOT INBOX"},
-	{"APPEND", 4, nil, appendTo("INBOX")},
+	{"APPEND", 5, nil, appendTo("INBOX")},
+	{"first FETCH of new mail", 1, nil, "FETCH * (FLAGS)"},
 	{"FETCH (FLAGS)", 0, nil, "FETCH * (FLAGS)"},
 	{"FETCH (ENVELOPE)", 1, nil, "FETCH * (ENVELOPE)"},
 	{"FETCH (BODY.PEEK[])", 1, nil, "FETCH * (BODY.PEEK[])"},
 	{"SEARCH UNSEEN", 0, nil, "SEARCH UNSEEN"},
 	{"STORE", 2, nil, `STORE * +FLAGS (\Flagged)`},
-	{"COPY", 3, nil, "COPY * box#"},
-	{"MOVE", 3, nil, "MOVE * box#"},
-	{"EXPUNGE, one message", 3, []string{appendTo("INBOX"), `STORE * +FLAGS.SILENT (\Deleted)`}, "EXPUNGE"},
-	{"EXPUNGE, no message", 1, nil, "EXPUNGE"},
+	{"COPY", 4, nil, "COPY * box#"},
+	{"MOVE", 4, nil, "MOVE * box#"},
+	{"EXPUNGE, one message", 4, []string{appendTo("INBOX"), `STORE * +FLAGS.SILENT (\Deleted)`}, "EXPUNGE"},
+	{"EXPUNGE, no message", 2, nil, "EXPUNGE"},
 }
 
 // countedStatements are the allowed statements of the commonest writes, with BEGIN and COMMIT.
