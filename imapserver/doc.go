@@ -10,6 +10,7 @@
 //	client.go       a client's fields, by the goroutines that may use them; client_*.go has its other methods
 //	conn.go         a connection's loop: it runs commands, reports changes, and parks
 //	command.go      the table of commands, and the steps that all of them take
+//	confirm.go      when a session asks the store whether its login and rights still hold
 //	session.go      the selected mailbox, and the responses for its changes
 //	idle.go         IDLE, and who subscribes to the event bus
 //	unsolicited.go  notifications between commands
