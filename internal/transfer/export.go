@@ -55,16 +55,21 @@ func Export(ctx context.Context, store Store, folder string, total func(bytes in
 	if err := makeMaildir(folder); err != nil {
 		return result, err
 	}
+	names := exportedNames(infos)
 	for _, info := range infos {
 		if info.ID.IsZero() {
 			continue
 		}
-		if err := ex.folder(ctx, info, filepath.Join(folder, nameToFolder(info.Name))); err != nil {
+		name := names[info.Name]
+		if name != info.Name {
+			w.warn("%s: the name is too long for a directory, and is shortened to %s", info.Name, name)
+		}
+		if err := ex.folder(ctx, info, filepath.Join(folder, nameToFolder(name))); err != nil {
 			return ex.result, fmt.Errorf("%s: %w", info.Name, err)
 		}
 		ex.result.Folders++
 	}
-	if err := writeSubscriptions(folder, infos); err != nil {
+	if err := writeSubscriptions(folder, infos, names); err != nil {
 		return ex.result, err
 	}
 	return ex.result, atomicfile.SyncTree(folder)
@@ -274,12 +279,12 @@ func makeMaildir(path string) error {
 	return nil
 }
 
-// writeSubscriptions writes Dovecot's subscriptions file.
-func writeSubscriptions(path string, infos []mailstore.Info) error {
+// writeSubscriptions writes Dovecot's subscriptions file. names is the result of exportedNames.
+func writeSubscriptions(path string, infos []mailstore.Info, names map[string]string) error {
 	var b bytes.Buffer
 	for _, info := range infos {
 		if info.Subscribed {
-			b.WriteString(cmp.Or(strings.TrimPrefix(nameToFolder(info.Name), "."), mailbox.Inbox) + "\n")
+			b.WriteString(cmp.Or(strings.TrimPrefix(nameToFolder(names[info.Name]), "."), mailbox.Inbox) + "\n")
 		}
 	}
 	return os.WriteFile(filepath.Join(path, subscriptionsFile), b.Bytes(), 0o600)

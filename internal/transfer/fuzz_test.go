@@ -120,7 +120,7 @@ func FuzzFolderName(f *testing.F) {
 		if back := folderToName(strings.TrimPrefix(nameToFolder(name), ".")); nameToFolder(name) != "" && back != name {
 			t.Errorf("%q becomes the folder %q, which becomes %q", name, nameToFolder(name), back)
 		}
-		if _, err := parseSubscriptions(strings.NewReader(folder), false); err != nil && len(folder) < maxIndexLine {
+		if _, err := parseSubscriptions(strings.NewReader(folder), false, func(string) bool { return false }); err != nil && len(folder) < maxIndexLine {
 			t.Fatal(err)
 		}
 	})

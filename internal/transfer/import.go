@@ -58,7 +58,7 @@ type Result struct {
 // Import imports all mail of a source into a store. After an error, Import can be called again with
 // the same journal. It then skips the messages that were already imported.
 func Import(ctx context.Context, store Store, source *Source, j *Journal, w Watcher) (Result, error) {
-	im := importer{store: store, journal: j, watch: w}
+	im := importer{store: store, source: source, journal: j, watch: w, renamed: map[string]string{}}
 	boxes, err := store.List(ctx)
 	if err != nil {
 		return im.result, err
@@ -87,7 +87,7 @@ func (im *importer) importAll(ctx context.Context, source *Source, boxes []mails
 		im.result.Folders++
 	}
 	for _, name := range source.Subscriptions {
-		if err := im.store.Subscribe(ctx, name); err != nil {
+		if err := im.store.Subscribe(ctx, cmp.Or(im.renamed[name], name)); err != nil {
 			return fmt.Errorf("subscribe to %s: %w", name, err)
 		}
 	}
@@ -112,10 +112,13 @@ func (im *importer) leftOut(source *Source) {
 
 type importer struct {
 	store     Store
+	source    *Source
 	journal   *Journal
 	watch     Watcher
 	result    Result
 	subscribe bool // subscribe to each folder at its first import
+	// renamed has the mailboxes of the folders that go to a mailbox of another name.
+	renamed map[string]string
 
 	// The following fields belong to the current folder.
 	count    Count
@@ -249,9 +252,14 @@ func (im *importer) recordMatched(ctx context.Context) error {
 // open prepares the import into the folder's mailbox. If an earlier import was interrupted, open
 // also finds out whether its last batch was appended.
 func (im *importer) open(ctx context.Context, f Folder, boxes []mailstore.Info) error {
-	info, err := im.findOrCreate(ctx, f.Name, boxes)
+	info, err := im.destination(ctx, f, boxes)
 	if err != nil {
 		return err
+	}
+	if info.Name != f.Name && norm.NFC.String(info.Name) != f.Name {
+		im.watch.warn("%s is named %s here", f.Name, info.Name)
+		f.Name = info.Name
+		im.renamed[im.name] = info.Name
 	}
 	im.box = info.ID
 	im.next = max(info.Counts.UIDNext, 1)
@@ -268,7 +276,8 @@ func (im *importer) open(ctx context.Context, f Folder, boxes []mailstore.Info) 
 		return err
 	}
 	im.importedBefore = im.journal.knows(im.box)
-	if err := im.countPresent(ctx, info); err != nil {
+	im.here, err = im.countSums(ctx, info)
+	if err != nil {
 		return err
 	}
 	if err := im.adoptUIDs(ctx, f, info); err != nil || !im.keepUIDs {
@@ -280,17 +289,6 @@ func (im *importer) open(ctx context.Context, f Folder, boxes []mailstore.Info) 
 		return nil
 	}
 	return err
-}
-
-func (im *importer) findOrCreate(ctx context.Context, name string, boxes []mailstore.Info) (mailstore.Info, error) {
-	i := slices.IndexFunc(boxes, func(b mailstore.Info) bool { return b.Name == name && !b.ID.IsZero() })
-	if i < 0 { // a mailbox of an earlier import may have a name that is not normalised
-		i = slices.IndexFunc(boxes, func(b mailstore.Info) bool { return norm.NFC.String(b.Name) == name && !b.ID.IsZero() })
-	}
-	if i < 0 {
-		return im.store.Create(ctx, name)
-	}
-	return boxes[i], nil
 }
 
 // settlePending records whether the last batch of an interrupted import was appended.
@@ -306,22 +304,21 @@ func (im *importer) settlePending(ctx context.Context) error {
 	return im.journal.finish(im.box, in, found)
 }
 
-// countPresent sets im.here.
-func (im *importer) countPresent(ctx context.Context, info mailstore.Info) error {
-	im.here = nil
-	if info.Counts.Messages == 0 || im.journal.again {
-		return nil
+// countSums counts the messages of a mailbox by their Sum.
+func (im *importer) countSums(ctx context.Context, info mailstore.Info) (map[string]int, error) {
+	sums := make(map[string]int)
+	if info.Counts.Messages == 0 {
+		return sums, nil
 	}
-	im.here = make(map[string]int)
-	for row, err := range im.store.Rows(ctx, im.box, 1) {
+	for row, err := range im.store.Rows(ctx, info.ID, 1) {
 		if err != nil {
-			return err
+			return nil, err
 		}
 		if row.Sum != "" {
-			im.here[row.Sum]++
+			sums[row.Sum]++
 		}
 	}
-	return nil
+	return sums, nil
 }
 
 // adoptUIDs gives the mailbox the folder's UIDVALIDITY if that is possible, and sets im.keepUIDs.

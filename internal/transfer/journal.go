@@ -43,7 +43,7 @@ type Journal struct {
 	entries int                                   // number of entries that were added to done
 	next    map[mailbox.ID]imap.UID               // UIDNEXT before the last batch
 	done    map[mailbox.ID]map[string]intentEntry // by Key
-	// again means that messages are imported even if the mailbox already has them.
+	// again means that earlier imports are forgotten.
 	again bool
 	open  map[mailbox.ID]intent // pending batches: the journal does not tell whether they were appended
 }
@@ -90,8 +90,8 @@ type journalLine struct {
 }
 
 // OpenJournal opens the journal for a source and an account. It creates the directory and the journal
-// if they do not exist. If again is true, it removes all entries, so that everything is imported
-// again. The caller must close the journal.
+// if they do not exist. If again is true, it removes all entries, so that all messages that the
+// mailboxes lack are imported again. The caller must close the journal.
 func OpenJournal(folder string, account mailbox.AccountID, source string, again bool) (_ *Journal, err error) {
 	sum := sha256.Sum256([]byte(account.String() + "\x00" + source))
 	path := filepath.Join(folder, hex.EncodeToString(sum[:16])+".journal")

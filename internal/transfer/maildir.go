@@ -2,19 +2,15 @@ package transfer
 
 import (
 	"cmp"
-	"errors"
 	"io"
 	"io/fs"
 	"iter"
 	"os"
 	"path/filepath"
-	"slices"
 	"strconv"
 	"strings"
 	"time"
 	"unicode/utf8"
-
-	"github.com/emersion/go-imap/v2"
 )
 
 // Names of Dovecot's and Courier's files in a Maildir.
@@ -48,7 +44,7 @@ func openMaildirFolder(path, name string) (f Folder, others []string, err error)
 		return f, nil, err
 	}
 	files, others, err := listMaildir(path, index.UIDs)
-	f = Folder{Name: name, UIDValidity: index.Validity, UIDNext: index.Next, Items: maildirItems(files, index)}
+	f = Folder{Name: name, UIDValidity: index.Validity, UIDNext: index.Next, Items: maildirItems(path, files, index)}
 	f.modSeq = readLogModSeq(path)
 	for _, file := range files {
 		f.Size += file.size
@@ -56,58 +52,9 @@ func openMaildirFolder(path, name string) (f Folder, others []string, err error)
 	return f, others, err
 }
 
-// A maildirFile is one message of a Maildir.
-type maildirFile struct {
-	path, name string
-	uid        imap.UID // 0: not in the list of UIDs
-	size       int64
-}
-
-// listMaildir lists messages in ascending order of UID. Messages without a UID come last, in the
-// order of their file names, which begin with the time of delivery. The result others has the paths
-// of all other files and directories.
-func listMaildir(path string, uids map[string]imap.UID) (files []maildirFile, others []string, err error) {
-	for _, sub := range []string{"cur", "new"} {
-		entries, err := os.ReadDir(filepath.Join(path, sub))
-		if errors.Is(err, fs.ErrNotExist) {
-			continue
-		}
-		if err != nil {
-			return nil, nil, err
-		}
-		for _, e := range entries {
-			full := filepath.Join(path, sub, e.Name())
-			if strings.HasPrefix(e.Name(), ".") || e.IsDir() {
-				others = append(others, full)
-				continue
-			}
-			info, err := e.Info()
-			if errors.Is(err, fs.ErrNotExist) {
-				continue // a mail program has moved or deleted the message
-			}
-			if err != nil {
-				return nil, nil, err
-			}
-			base, _ := cutInfo(e.Name())
-			files = append(files, maildirFile{full, e.Name(), uids[base], info.Size()})
-		}
-	}
-	slices.SortFunc(files, func(a, b maildirFile) int {
-		return cmp.Or(cmp.Compare(a.uid-1, b.uid-1), cmp.Compare(a.name, b.name)) // 0-1 is the highest UID
-	})
-	// If cur and new both contain a file with the same base name, the two messages would have the
-	// same UID. Only one of the messages keeps this UID.
-	for i := 1; i < len(files); i++ {
-		if files[i].uid != 0 && files[i].uid == files[i-1].uid {
-			files[i].uid = 0
-		}
-	}
-	slices.SortStableFunc(files, func(a, b maildirFile) int { return cmp.Compare(a.uid-1, b.uid-1) })
-	return files, others, nil
-}
-
-// maildirItems yields the doubts about the index, and then the messages.
-func maildirItems(files []maildirFile, index maildirIndex) iter.Seq2[Item, error] {
+// maildirItems yields the doubts about the index, the listed messages, and then the messages that
+// have appeared since.
+func maildirItems(path string, listed []maildirFile, index maildirIndex) iter.Seq2[Item, error] {
 	keywords, doubts := index.keywords, index.doubts // the list of UIDs need not stay in memory
 	return func(yield func(Item, error) bool) {
 		for _, doubt := range doubts {
@@ -115,12 +62,43 @@ func maildirItems(files []maildirFile, index maildirIndex) iter.Seq2[Item, error
 				return
 			}
 		}
-		for _, f := range files {
-			if !yield(maildirItem(f, keywords)) {
+		live := newLiveMaildir(path, listed)
+		yieldAll := func(files []maildirFile) bool {
+			for _, f := range files {
+				if !yield(live.item(f, keywords)) {
+					return false
+				}
+			}
+			return true
+		}
+		if !yieldAll(listed) {
+			return
+		}
+		for range maxListings {
+			added, err := live.unlisted()
+			if err != nil {
+				yield(Item{}, &Doubt{"messages that were moved during the import may be missing: " + err.Error()})
+				return
+			}
+			if len(added) == 0 || !yieldAll(added) {
 				return
 			}
 		}
 	}
+}
+
+// item is maildirItem for a file that may be renamed, also before Item.Open is called.
+func (m *liveMaildir) item(f maildirFile, keywords maildirKeywordList) (Item, error) {
+	item, err := m.follow(f, func(current maildirFile) (Item, error) {
+		f = current
+		return maildirItem(f, keywords)
+	})
+	if !hasSuffixFold(f.name, eml) {
+		item.Open = func() (io.ReadCloser, error) {
+			return m.follow(f, func(current maildirFile) (io.ReadCloser, error) { return openMail(current.path) })
+		}
+	}
+	return item, err
 }
 
 func maildirItem(f maildirFile, keywords maildirKeywordList) (Item, error) {
@@ -152,6 +130,10 @@ func maildirItem(f maildirFile, keywords maildirKeywordList) (Item, error) {
 	defer r.Close()
 	err = item.read(r)
 	item.Key = item.File + "/" + item.Sum // some programs use a name again for another message
+	if base != f.name {
+		former := fileKey(f.name) + "/" + item.Sum // of releases that did not find the flags in this name
+		item.Formerly = func() (string, error) { return former, nil }
+	}
 	return item, err
 }
 

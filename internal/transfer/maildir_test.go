@@ -231,7 +231,7 @@ func TestSubscriptions(t *testing.T) {
 		{"V\t2\n\nA\tB.C\nD\n", []string{"A/B.C", "D"}},
 		{"INBOX.Sent\ninbox\n", []string{"Sent", "INBOX"}},
 	} {
-		got, err := parseSubscriptions(strings.NewReader(c.text), false)
+		got, err := parseSubscriptions(strings.NewReader(c.text), false, func(string) bool { return false })
 		if err != nil || !slices.Equal(got, c.want) {
 			t.Errorf("%q: %q %v, want %q", c.text, got, err, c.want)
 		}

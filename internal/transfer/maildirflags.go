@@ -10,6 +10,7 @@ import (
 
 	"github.com/emersion/go-imap/v2"
 
+	"github.com/starling-mail/starling/internal/base/lazy"
 	"github.com/starling-mail/starling/mailbox"
 )
 
@@ -59,6 +60,10 @@ type maildirKeywordList struct {
 // copies of a Maildir on systems that do not allow ":" in file names.
 var infoMarks = []string{";2,", "!2,", "\uf03a2,", "\uf0222,", "%3A2,"}
 
+// otherInfo matches the flags after any other replacement, such as the "_" of archivers on Windows.
+// A host name can contain these characters too, so only letters may follow.
+var otherInfo = lazy.Regexp(`^(.+)(?:%3a|[^0-9A-Za-z=])2,([A-Za-z]*)$`)
+
 // cutInfo splits a file name into the base, which identifies the message, and the letters of the
 // flags.
 func cutInfo(name string) (base, letters string) {
@@ -72,6 +77,9 @@ func cutInfo(name string) (base, letters string) {
 		if base, letters, ok := strings.Cut(name, mark); ok {
 			return base, letters
 		}
+	}
+	if match := otherInfo().FindStringSubmatch(name); match != nil {
+		return match[1], match[2]
 	}
 	return name, ""
 }

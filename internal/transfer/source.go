@@ -28,6 +28,8 @@ type Source struct {
 	// LeftOut lists the files and directories that are not imported, except for index files that the
 	// import has used.
 	LeftOut []LeftOut
+
+	into string // Options.Into
 }
 
 // A Folder is one mailbox of a Source.
@@ -61,7 +63,7 @@ type Item struct {
 	Received time.Time
 	Size     int64 // number of bytes that Open yields
 	Weight   int64 // share of Folder.Size
-	// Formerly returns the Key that the message of an mbox file had in the first release.
+	// Formerly returns the Key that the message may have had in an earlier release.
 	Formerly func() (string, error)
 	// File is the name of the message's own file. Earlier releases used it as the Key.
 	File string
@@ -103,11 +105,18 @@ func Open(ctx context.Context, path string, o Options) (*Source, error) {
 			return nil, err
 		}
 	}
+	var source *Source
 	switch {
 	case info.Mode().IsRegular():
-		return openMbox(path, info, o)
-	case !info.IsDir():
-		return nil, fmt.Errorf("%s is neither a file nor a folder", path)
+		source, err = openMbox(path, info, o)
+	case info.IsDir():
+		source, err = openTree(ctx, path, o)
+	default:
+		err = fmt.Errorf("%s is neither a file nor a folder", path)
 	}
-	return openTree(ctx, path, o)
+	if err != nil {
+		return nil, err
+	}
+	source.into = o.Into
+	return source, nil
 }

@@ -15,7 +15,7 @@ import (
 
 // readSubscriptions reads the subscriptions file of Dovecot or Courier. It returns nil if there is
 // none.
-func readSubscriptions(path, into string, nested bool) ([]string, error) {
+func readSubscriptions(path, into string, nested bool, folders []Folder) ([]string, error) {
 	file, err := os.Open(filepath.Join(path, subscriptionsFile))
 	if errors.Is(err, fs.ErrNotExist) {
 		file, err = os.Open(filepath.Join(path, courierFile))
@@ -27,7 +27,11 @@ func readSubscriptions(path, into string, nested bool) ([]string, error) {
 		return nil, err
 	}
 	defer file.Close()
-	names, err := parseSubscriptions(file, nested)
+	imported := make(map[string]bool, len(folders))
+	for _, f := range folders {
+		imported[f.Name] = true
+	}
+	names, err := parseSubscriptions(file, nested, func(name string) bool { return imported[below(into, name)] })
 	for i := range names {
 		names[i] = below(into, names[i])
 	}
@@ -37,35 +41,51 @@ func readSubscriptions(path, into string, nested bool) ([]string, error) {
 	return names, err
 }
 
-// parseSubscriptions reads the names of mailboxes, one in each line. The levels of a name are
-// separated by ".", or by "/" in nested Maildirs. If the first line is "V\t2", they are separated
-// by tabs.
-func parseSubscriptions(r io.Reader, nested bool) ([]string, error) {
+// parseSubscriptions reads the names of mailboxes, one in each line. If a line has several possible
+// meanings, it takes the first one that exists.
+func parseSubscriptions(r io.Reader, nested bool, exists func(name string) bool) ([]string, error) {
 	names := []string{}
 	lines := bufio.NewScanner(r)
 	lines.Buffer(nil, maxIndexLine)
 	version2 := false
 	for lines.Scan() {
 		line := lines.Text()
-		var name string
-		switch {
-		case line == "V\t2":
+		if line == "V\t2" {
 			version2 = true
 			continue
-		case line == "":
-			continue
-		case version2:
-			name = levelsToName(strings.Split(line, "\t"))
-		case nested:
-			name = levelsToName(strings.Split(line, "/"))
-		case len(line) > len("INBOX.") && strings.EqualFold(line[:len("INBOX.")], "INBOX."):
-			name = folderToName(line[len("INBOX."):]) // Courier writes this prefix
-		default:
-			name = folderToName(line)
 		}
+		if line == "" {
+			continue
+		}
+		possible := subscribedNames(line, version2, nested)
+		name := possible[max(slices.IndexFunc(possible, exists), 0)]
 		if mailbox.CheckName(name) == nil && !slices.Contains(names, name) {
 			names = append(names, name)
 		}
 	}
 	return names, lines.Err()
+}
+
+// subscribedNames returns the names that a line can stand for, beginning with the most likely one.
+// Lines have the spelling of the directories: with escapes and "." between the levels in a Maildir++,
+// and otherwise with "/". Version 2 of the file has tabs between the levels.
+func subscribedNames(line string, version2, nested bool) []string {
+	if version2 {
+		asPath := levelsToName(strings.Split(line, "\t"))
+		asMaildirPlus := folderToName(strings.ReplaceAll(line, "\t", "."))
+		if nested || strings.Contains(line, ".") {
+			return []string{asPath, asMaildirPlus}
+		}
+		return []string{asMaildirPlus, asPath}
+	}
+	asPath := levelsToName(strings.Split(line, "/"))
+	asMaildirPlus := folderToName(line)
+	const courierPrefix = "INBOX."
+	switch {
+	case nested:
+		return []string{asPath, asMaildirPlus}
+	case len(line) > len(courierPrefix) && strings.EqualFold(line[:len(courierPrefix)], courierPrefix):
+		return []string{folderToName(line[len(courierPrefix):]), asMaildirPlus, asPath}
+	}
+	return []string{asMaildirPlus, asPath}
 }

@@ -45,7 +45,7 @@ func openTree(ctx context.Context, path string, o Options) (*Source, error) {
 	}
 	uniqueNames(t.folders)
 	s := &Source{Path: path, Kind: strings.Join(t.kinds, " and "), Folders: t.folders, LeftOut: t.leftOut}
-	s.Subscriptions, err = readSubscriptions(path, o.Into, t.nested)
+	s.Subscriptions, err = readSubscriptions(path, o.Into, t.nested, t.folders)
 	return s, err
 }
 

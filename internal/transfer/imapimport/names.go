@@ -84,8 +84,8 @@ type target struct {
 }
 
 // targetsOf selects a local mailbox for each folder. If a folder has a special use, this is the
-// local mailbox with the same use. Each folder gets a different mailbox, and none that is taken by a
-// folder of an earlier run.
+// local mailbox with the same use, unless keepsName. Each folder gets a different mailbox, and none
+// that is taken by a folder of an earlier run.
 func targetsOf(folders []folder, boxes []mailstore.Info, taken map[string]bool) []target {
 	list := make([]target, len(folders))
 	uses := usesOf(folders)
@@ -103,6 +103,9 @@ func targetsOf(folders []folder, boxes []mailstore.Info, taken map[string]bool) 
 		hasUse := func(b mailstore.Info) bool { return !b.ID.IsZero() && slices.Contains(b.SpecialUse, use) }
 		if j := slices.IndexFunc(boxes, hasUse); j >= 0 {
 			p = target{name: boxes[j].Name}
+			if keepsName(&folders[i], boxes[j], folders, boxes) {
+				p.name = localName(folders[i].levels)
+			}
 		}
 		if !taken[p.name] {
 			list[i], taken[p.name] = p, true
@@ -123,6 +126,25 @@ func targetsOf(folders []folder, boxes []mailstore.Info, taken map[string]bool) 
 		}
 	}
 	return list
+}
+
+// keepsName reports whether a folder goes to the mailbox of its own name, although the mailbox special
+// has its use. An import of the server's files keeps all names, and its mail must not be copied again.
+func keepsName(f *folder, special mailstore.Info, folders []folder, boxes []mailstore.Info) bool {
+	name := localName(f.levels)
+	own := slices.IndexFunc(boxes, func(b mailstore.Info) bool { return b.Name == name && !b.ID.IsZero() })
+	if own < 0 {
+		return false
+	}
+	if special.Counts.Messages > 0 {
+		if slices.ContainsFunc(folders, func(other folder) bool { return localName(other.levels) == special.Name }) {
+			return true // special has the mail of its namesake
+		}
+		if f.status != nil && f.status.UIDValidity == special.UIDValidity {
+			return false // an earlier run has filled special, and its State is lost
+		}
+	}
+	return boxes[own].Counts.Messages > 0
 }
 
 // exactName returns the name under which a proxy shows a folder, as far as it is valid in a store. The
@@ -148,11 +170,11 @@ func exactTargets(folders []folder, boxes []mailstore.Info, o Options) []target 
 	for i := range folders {
 		list[i].name = folders[i].exactName(o)
 	}
-	for _, known := range wellKnown {
-		i := slices.IndexFunc(folders, func(f folder) bool { return f.has(known.use) })
-		taken := slices.ContainsFunc(boxes, func(b mailstore.Info) bool { return slices.Contains(b.SpecialUse, known.use) })
+	for _, known := range transfer.SpecialUses() {
+		i := slices.IndexFunc(folders, func(f folder) bool { return f.has(known.Use) })
+		taken := slices.ContainsFunc(boxes, func(b mailstore.Info) bool { return slices.Contains(b.SpecialUse, known.Use) })
 		if i >= 0 && !taken {
-			list[i].use = append(list[i].use, known.use)
+			list[i].use = append(list[i].use, known.Use)
 		}
 	}
 	return list
