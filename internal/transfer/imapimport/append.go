@@ -1,7 +1,6 @@
 package imapimport
 
 import (
-	"cmp"
 	"context"
 	"iter"
 	"slices"
@@ -10,14 +9,13 @@ import (
 	"github.com/starling-mail/starling/mailbox"
 )
 
-// flush appends the spooled messages to the mailbox, except those that are already there. It
-// records all spooled messages in the State.
-func (imp *folderImport) flush(ctx context.Context, s *batch) error {
-	slices.SortFunc(s.spooled, func(a, b spooledMessage) int { return cmp.Compare(a.uid, b.uid) })
+// flush appends spooled messages to the mailbox, except those that are already there. It records all
+// of them in the State. They are in ascending order of UID.
+func (imp *folderImport) flush(ctx context.Context, s *batch, spooled []spooledMessage) error {
 	var old []pair
 	need := deltas{}
-	fresh := make([]spooledMessage, 0, len(s.spooled))
-	for _, l := range s.spooled {
+	fresh := make([]spooledMessage, 0, len(spooled))
+	for _, l := range spooled {
 		m, ok := imp.candidates.take(l.print)
 		if !ok {
 			fresh = append(fresh, l)
@@ -37,10 +35,7 @@ func (imp *folderImport) flush(ctx context.Context, s *batch) error {
 	if err := imp.append(ctx, s, fresh); err != nil {
 		return err
 	}
-	if err := imp.State.save(ctx); err != nil {
-		return err
-	}
-	return s.empty()
+	return imp.State.save(ctx)
 }
 
 // append appends messages in one transaction. If the store refuses them, the reason may be a single

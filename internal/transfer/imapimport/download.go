@@ -34,9 +34,12 @@ type download struct {
 	// text for messages that they cannot read.
 	empty imap.UID
 
+	// droppedAt is the first missing message of the last request that lost its connection to Dovecot.
+	droppedAt imap.UID
+
 	retryLater []imap.UID // failed messages, to try once more at the end
 	last       bool       // failed messages are not put aside (any more)
-	fault      error      // error of the local store or the spool, not of the server
+	fault      error      // error that has kept the spool from being stored
 	// retriedInVain is set when the first message that was put aside has failed again, usually after
 	// manyAttempts. The server is then probably not busy, so the other messages get only
 	// fewAttempts.
@@ -67,12 +70,12 @@ func (imp *folderImport) importNew(ctx context.Context, fresh []imap.UID) error 
 		if err := d.step(ctx); err != nil {
 			// Store the messages that have already arrived, unless the store itself has failed.
 			if d.fault == nil && ctx.Err() == nil {
-				err = errors.Join(err, imp.flush(ctx, s))
+				err = errors.Join(err, d.store(ctx))
 			}
 			return err
 		}
 	}
-	if err := imp.flush(ctx, s); err != nil || imp.gap == nil {
+	if err := d.store(ctx); err != nil || imp.gap == nil {
 		return err
 	}
 	return imp.gap.err()
@@ -80,6 +83,9 @@ func (imp *folderImport) importNew(ctx context.Context, fresh []imap.UID) error 
 
 // step requests the next messages, and handles a failure.
 func (d *download) step(ctx context.Context) error {
+	if d.spool.full() {
+		return d.store(ctx)
+	}
 	if len(d.now) == 0 {
 		n := min(window, len(d.todo))
 		d.now, d.todo = slices.Clone(d.todo[:n]), d.todo[n:]
@@ -92,6 +98,9 @@ func (d *download) step(ctx context.Context) error {
 		}
 	}
 	failed := d.fetch(ctx, d.connection.c, asked)
+	if failed != nil && lost(failed) && len(d.now) > 0 && d.connection.c.MayBeDovecot() {
+		d.droppedAt = d.now[0]
+	}
 	switch {
 	case d.fault != nil:
 		return d.fault
@@ -155,11 +164,11 @@ func (d *download) retrySingle(ctx context.Context, failed error) error {
 func (d *download) fetch(ctx context.Context, c *imapclient.Conn, uids []imap.UID) error {
 	m := c.Fetch(ctx, imapclient.Fetch{UIDs: imap.UIDSetNum(uids...), Items: "UID FLAGS INTERNALDATE BODY.PEEK[]"})
 	var arriving arrival
-	for d.fault == nil && m.Next() {
+	for d.fault == nil && d.spool.end < maxUnchecked && m.Next() {
 		d.read(ctx, m, &arriving)
 	}
 	d.keep(ctx, &arriving)
-	if d.fault != nil {
+	if d.fault != nil || d.spool.end >= maxUnchecked {
 		c.Close()
 	}
 	return m.Close()
@@ -229,7 +238,7 @@ func (d *download) keep(ctx context.Context, arrived *arrival) {
 		if l.size == 0 {
 			d.warn("%s: message with UID %d is empty on the old server, and is imported as it is", d.folder.name, l.uid)
 		}
-		d.fault = d.spool.add(l.spooledMessage)
+		d.fault = d.spool.add(l.spooledMessage, d.connection.c.MayBeDovecot())
 		if d.fault != nil {
 			return
 		}
@@ -238,9 +247,26 @@ func (d *download) keep(ctx context.Context, arrived *arrival) {
 	d.fails = 0
 	d.failedInRow = 0
 	d.connection.succeeded()
-	if d.spool.full() {
-		d.fault = d.flush(ctx, d.spool)
+	// A check must wait for the end of the FETCH.
+	if d.spool.full() && !slices.ContainsFunc(d.spool.spooled, spooledMessage.isSuspect) {
+		d.fault = d.store(ctx)
 	}
+}
+
+// store flushes and empties the spool, and leaves out truncated messages.
+func (d *download) store(ctx context.Context) error {
+	spooled := d.spool.spooled
+	slices.SortFunc(spooled, func(a, b spooledMessage) int { return cmp.Compare(a.uid, b.uid) })
+	spooled, d.fault = d.withoutTruncated(ctx, spooled)
+	for d.fault == nil {
+		n := batchLength(spooled)
+		d.fault = d.flush(ctx, d.spool, spooled[:n])
+		spooled = spooled[n:]
+		if d.fault == nil && len(spooled) == 0 {
+			return d.spool.empty()
+		}
+	}
+	return d.fault
 }
 
 // settle handles messages that the server did not send, although the request was successful.
@@ -265,6 +291,8 @@ func (d *download) settle(ctx context.Context, asked []imap.UID) error {
 	}
 	for _, uid := range left {
 		switch {
+		case !there.UIDs.Contains(uid) && uid == d.droppedAt:
+			d.skip(uid, atSource, "not delivered by the server, see the warnings", errVanished)
 		case !there.UIDs.Contains(uid):
 			d.count.Skip("deleted on the old server during the import", true)
 		case alone:

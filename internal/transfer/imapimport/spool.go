@@ -19,6 +19,7 @@ type spooledMessage struct {
 	received time.Time
 	at, size int64 // position in the spool
 	print    fingerprint
+	suspect  bool // see looksTruncated
 }
 
 // A batch holds downloaded messages until they are appended. So the messages
@@ -37,6 +38,17 @@ const (
 
 func (s *batch) full() bool { return len(s.spooled) >= batchMessages || s.end >= batchBytes }
 
+// batchLength returns the number of messages for the next transaction. A spool that has waited for a
+// check may be more than full.
+func batchLength(list []spooledMessage) (n int) {
+	var size int64
+	for n < min(len(list), batchMessages) && size < batchBytes {
+		size += list[n].size
+		n++
+	}
+	return n
+}
+
 // write writes a message to the end of the file. The caller must then call add to keep the message.
 // Otherwise the next write overwrites it.
 func (s *batch) write(r io.Reader) (size int64, err error) {
@@ -46,12 +58,18 @@ func (s *batch) write(r io.Reader) (size int64, err error) {
 	return io.Copy(&s.file, r)
 }
 
-func (s *batch) add(l spooledMessage) (err error) {
+func (s *batch) add(l spooledMessage, mayBeTruncated bool) (err error) {
 	l.at = s.end
 	s.end += l.size
 	if l.received.IsZero() { // INTERNALDATE is missing or invalid
 		if m, err := mail.ReadMessage(s.text(l)); err == nil {
 			l.received, _ = m.Header.Date()
+		}
+	}
+	if mayBeTruncated && l.size > 0 {
+		l.suspect, err = looksTruncated(s.text(l))
+		if err != nil {
+			return err
 		}
 	}
 	l.print, err = fingerprintOfIntact(s.text(l))
@@ -62,7 +80,9 @@ func (s *batch) add(l spooledMessage) (err error) {
 	return nil
 }
 
-func (s *batch) text(l spooledMessage) io.Reader { return io.NewSectionReader(&s.file, l.at, l.size) }
+func (s *batch) text(l spooledMessage) *io.SectionReader {
+	return io.NewSectionReader(&s.file, l.at, l.size)
+}
 
 // empty removes all messages.
 func (s *batch) empty() error {
