@@ -307,7 +307,7 @@ func (o listRows) each(ctx context.Context, s *Service, report func(transfer.Row
 		if err != nil {
 			return err
 		}
-		row := transfer.Row{UID: r.UID, Flags: r.Flags, Received: r.Received, Size: r.Size}
+		row := transfer.Row{UID: r.UID, Flags: r.Flags, Received: forJSON(r.Received), Size: r.Size}
 		if r.EmailID != [16]byte{} { // a salvaged row has none
 			row.Sum = hex.EncodeToString(r.EmailID[:])
 		}

@@ -241,7 +241,7 @@ func (r *mailRun) describe(ctx context.Context, box mailbox.ID, uids imap.UIDSet
 		if err != nil {
 			return nil, err
 		}
-		x := MailMessage{UID: row.UID, Received: row.Received, Size: row.Size, Flags: row.Flags.List()}
+		x := MailMessage{UID: row.UID, Received: forJSON(row.Received), Size: row.Size, Flags: row.Flags.List()}
 		if r.ofDeleted() {
 			x.Deleted, x.DeletedBy = row.Saved, row.DeletedBy
 		}

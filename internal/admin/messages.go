@@ -159,6 +159,24 @@ type appendPart struct {
 	Saved    time.Time     `json:"saved,omitzero"`
 }
 
+// forJSON returns the same instant in a form that RFC 3339 allows. IMAP and mail headers also have
+// zones such as +2400. An instant outside of the years 0 to 9999 becomes the nearest one within.
+func forJSON(t time.Time) time.Time {
+	_, offset := t.Zone()
+	validZone := offset%60 == 0 && max(offset, -offset) < 24*60*60
+	if validZone && t.Year() >= 0 && t.Year() <= 9999 {
+		return t
+	}
+	t = t.UTC()
+	switch {
+	case t.Year() < 0:
+		return time.Date(0, time.January, 1, 0, 0, 0, 0, time.UTC)
+	case t.Year() > 9999:
+		return time.Date(9999, time.December, 31, 23, 59, 59, 0, time.UTC)
+	}
+	return t
+}
+
 // appendBuffer is the size of reads and writes for such a request. Package multipart has only 4 KiB.
 const appendBuffer = 256 << 10
 
@@ -242,7 +260,7 @@ func writeParts(form *multipart.Writer, messages iter.Seq2[transfer.Message, err
 		if err != nil {
 			return err
 		}
-		meta, err := json.Marshal(appendPart{msg.Flags, msg.Received, msg.UID, msg.Saved})
+		meta, err := json.Marshal(appendPart{msg.Flags, forJSON(msg.Received), msg.UID, forJSON(msg.Saved)})
 		if err != nil {
 			return err
 		}

@@ -100,8 +100,13 @@ func answers[O Operation[Out], Out any](route, command string) handler {
 			writeError(w, err)
 			return
 		}
+		text, err := json.Marshal(out)
+		if err != nil {
+			writeError(w, err)
+			return
+		}
 		w.Header().Set("Content-Type", "application/json")
-		json.NewEncoder(w).Encode(out) // fails only if the client has gone
+		w.Write(append(text, '\n')) // fails only if the client has gone
 	}
 	return handler{route, command, reflect.TypeFor[O](), serve}
 }
@@ -127,17 +132,18 @@ func streams[O Report[Item], Item any](route, command string, flushEach bool) ha
 		w.Header().Set("Content-Type", "application/jsonl")
 		out := json.NewEncoder(w)
 		response := http.NewResponseController(w)
-		ctx, stop := context.WithCancel(r.Context())
-		defer stop()
+		ctx, stop := context.WithCancelCause(r.Context())
+		defer stop(nil)
 		err := o.each(ctx, s, func(item Item) {
 			err := out.Encode(line[Item]{Item: &item})
 			if err == nil && flushEach {
 				err = response.Flush()
 			}
 			if err != nil {
-				stop() // the client has gone
+				stop(err) // the client has gone, or the item cannot be encoded
 			}
 		})
+		err = cmp.Or(context.Cause(ctx), err)                      // each may have ended without noticing the failure
 		out.Encode(line[Item]{Done: err == nil, Err: bodyOf(err)}) // fails only if the client has gone
 		response.Flush()
 	}
