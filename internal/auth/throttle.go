@@ -10,6 +10,7 @@ import (
 
 	"github.com/starling-mail/starling/internal/auth/sharedlogins"
 	"github.com/starling-mail/starling/internal/base/backoff"
+	"github.com/starling-mail/starling/internal/base/clientnet"
 	"github.com/starling-mail/starling/internal/base/defaults"
 )
 
@@ -352,18 +353,12 @@ func (t *throttle) withdraw(a *attempt) {
 	}
 }
 
-// prefix returns the network that counts as one address. For IPv4 this is the address itself. For
-// IPv6 it is the /64, the usual network of one customer. The result is invalid for exempt
+// prefix returns the network that counts as one address. The result is invalid for exempt
 // addresses, and for clients on a Unix socket, which have no address.
 func (t *throttle) prefix(a netip.Addr) netip.Prefix {
 	a = a.Unmap().WithZone("")
 	if !a.IsValid() || slices.ContainsFunc(t.o.Exempt, func(p netip.Prefix) bool { return p.Contains(a) }) {
 		return netip.Prefix{}
 	}
-	bits := 32
-	if a.Is6() {
-		bits = 64
-	}
-	p, _ := a.Prefix(bits) // never fails, as the bits fit the address
-	return p
+	return clientnet.Of(a)
 }

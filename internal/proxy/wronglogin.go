@@ -56,7 +56,7 @@ func (w WrongLogin) Try(ctx context.Context, u *config.Upstream, dialer *imapcli
 	defer c.Close()
 	id := &imapclient.ID{Fields: [][2]string{{"name", "Starling"}}}
 	if u.ForwardAddress || c.MayBeDovecot() {
-		id.Fields = [][2]string{{"x-originating-ip", client.String()}}
+		id.Fields = [][2]string{{"x-originating-ip", client.WithZone("").String()}}
 	}
 	if c.Caps().Has(imap.CapID) {
 		err = c.Do(ctx, id)

@@ -82,7 +82,7 @@ func (h *HTTP) Find(ctx context.Context, l Login) (e Entry, err error) {
 	}
 	q := question{User: l.User, Password: l.Password}
 	if l.Remote.IsValid() {
-		q.Address = l.Remote.String()
+		q.Address = l.Remote.WithZone("").String()
 	}
 	success, err := h.ask(ctx, h.o.URL, q, http.StatusUnauthorized, ErrRefused)
 	if err != nil {

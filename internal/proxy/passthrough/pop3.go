@@ -161,7 +161,7 @@ func (pop3) open(s *server) ([]string, error) {
 
 func (pop3) login(_ context.Context, s *server, c *client) (response, error) {
 	if has(s.features, trusts) && c.remote.IsValid() {
-		if _, err := s.do("XCLIENT ADDR="+c.remote.String(), readPOP3); err != nil {
+		if _, err := s.do("XCLIENT ADDR="+c.remote.WithZone("").String(), readPOP3); err != nil {
 			return response{}, err
 		}
 	}

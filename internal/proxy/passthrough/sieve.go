@@ -172,7 +172,7 @@ func (sieve) open(s *server) ([]string, error) {
 func (sieve) login(_ context.Context, s *server, c *client) (response, error) {
 	_, trusted := fields(s.features, `"XCLIENT"`) // Dovecot offers it to clients that it trusts
 	if trusted && c.remote.IsValid() {
-		if _, err := s.do("XCLIENT ADDR="+c.remote.String(), readSieve); err != nil {
+		if _, err := s.do("XCLIENT ADDR="+c.remote.WithZone("").String(), readSieve); err != nil {
 			return response{}, err
 		}
 	}

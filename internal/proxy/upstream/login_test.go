@@ -71,6 +71,20 @@ func TestLoginWaits(t *testing.T) {
 	}
 }
 
+// Dovecot ignores an address with a zone, and would apply allow_nets to the address of the node.
+func TestLinkLocalAddressForDovecot(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		testwait.LimitBubble(t)
+		st := newLoginServer(t, "ID", nil)
+		st.hello = "Dovecot ready."
+		s := openTestStore(t, options(st.o.Dialer))
+		defer s.Close()
+		_, err := s.LogIn(s.Context(), s.LoginOf(netip.MustParseAddr("fe80::2%eth0"), "ada", "secret"))
+		s.must(err)
+		same(t, "ID", st.heard(`ID ("x-originating-ip" "fe80::2" "name" "Starling")`), 1)
+	})
+}
+
 // TestAddressForDovecot checks that Dovecot always gets the client's address, and other servers
 // only if Options.Forward is set.
 func TestAddressForDovecot(t *testing.T) {

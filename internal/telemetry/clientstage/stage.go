@@ -12,6 +12,8 @@ import (
 	"net/netip"
 	"strings"
 	"time"
+
+	"github.com/starling-mail/starling/internal/base/clientnet"
 )
 
 // A Stage is a step on a client's way to its mail. The values appear in JSON and in labels of
@@ -124,13 +126,9 @@ func (r Result) Without(secrets ...string) Result {
 	return r
 }
 
-// AddressKey returns the address or network that counts as one client. For IPv6 this is the /64
-// network, because one host can use all addresses in it.
+// AddressKey returns the first address of the network that counts as one client.
 func AddressKey(addr netip.Addr) netip.Addr {
-	if !addr.Is6() {
-		return addr
-	}
-	return netip.PrefixFrom(addr, 64).Masked().Addr()
+	return clientnet.Of(addr).Addr()
 }
 
 // protocolNames has the usual spelling of the protocols that are not written in lower case.
