@@ -30,6 +30,7 @@ func (n *clusterStage) recordUpstreams(c *config.Config) (*routed.Recorder, mail
 			Reserve: -1,                                                // the database has no mail
 			Readers: 1, ReaderCache: 256, WriterCache: 256,
 			FeedRetention: time.Hour, FeedSize: 16 << 20, // only durable groups read this feed
+			EraseFeed:      true,
 			CheckpointSize: 2 << 20,
 			GroupRetention: c.Events.Backlog,
 		})

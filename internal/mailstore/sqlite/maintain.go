@@ -72,17 +72,29 @@ func (s *Store) maintainOnce(ctx context.Context, withExpungeLog bool) error {
 	if err := s.clearKept(ctx); err != nil {
 		return err
 	}
+	trimmed := false
+	trimFeed := func(t *tx) (more bool, err error) {
+		before := t.w.feedSize
+		more, err = t.trimFeed()
+		trimmed = trimmed || t.w.feedSize < before
+		return more, err
+	}
 	err := s.runTasks(ctx,
 		(*tx).clearHidden,
 		func(t *tx) (bool, error) { return records.ClearRemoved(s.shared, t, s.cleaner.Now(t.now)) },
 		(*tx).clearBox,
 		(*tx).clearAccount,
 		(*tx).clearIndex,
-		(*tx).trimFeed,
+		trimFeed,
 		(*tx).addMissingBundles,
 	)
 	if err != nil {
 		return err
+	}
+	if trimmed && s.o.EraseFeed {
+		if err := s.wipeLog(ctx); err != nil {
+			return err
+		}
 	}
 	if withExpungeLog {
 		if err := s.trimExpunged(ctx); err != nil {
@@ -174,12 +186,18 @@ func (s *Store) measureFeed(ctx context.Context) error {
 // disk.
 const groupFeedSize = 4
 
+// erasedFeedRetention replaces Options.FeedRetention with Options.EraseFeed.
+const erasedFeedRetention = 10 * time.Second
+
 // trimFeed removes some rows of the feed that are too old, or that exceed its size limit. Rows that
 // a durable group needs have higher limits, except on a full disk.
 func (t *tx) trimFeed() (more bool, err error) {
 	o := &t.s.o
 	now := t.s.cleaner.Now(t.now)
 	oldest := now.Add(-o.FeedRetention).UnixMicro()
+	if o.EraseFeed && !t.s.reserve.exhausted() { // on a full disk, oldest is also the limit for groups
+		oldest = now.Add(-erasedFeedRetention).UnixMicro()
+	}
 	oldestForGroups := now.Add(-o.GroupRetention).UnixMicro()
 	firstForGroups := t.firstRowForGroups()
 

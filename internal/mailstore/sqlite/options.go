@@ -57,6 +57,9 @@ type Options struct {
 
 	FeedRetention time.Duration // age limit of events in the feed; default 7 days
 	FeedSize      int64         // size limit of all events in the feed, in bytes; default 256 MiB
+	// EraseFeed is for events with the text of mail. Maintenance removes them as soon as all durable
+	// groups have handled them, also from the write-ahead log.
+	EraseFeed bool
 	// GroupRetention is the age limit of events that a durable group has not handled; default 30
 	// days. For such events the feed may be four times as large as FeedSize. If the feed exceeds
 	// one of these limits, it drops the oldest events, and the group must be rebuilt.
