@@ -54,7 +54,9 @@ type Message struct {
 	// backend this is a guess.
 	Arrived bool `json:"arrived"`
 	// Missing means that the message was gone or is damaged: its description is empty.
-	Missing  bool      `json:"missing,omitempty"`
+	Missing bool `json:"missing,omitempty"`
+	// EmailID is the EMAILID of RFC 8474, which a move keeps. Only the built-in store sets it.
+	EmailID  string    `json:"email_id,omitempty"`
 	Received time.Time `json:"received,omitzero"` // INTERNALDATE
 	Size     int64     `json:"size,omitempty"`
 	message.Summary
@@ -77,6 +79,14 @@ func (m Message) ForJSON() Message {
 func ID(key string, uid imap.UID) string {
 	sum := sha256.Sum256(fmt.Append(nil, key, " ", uint32(uid)))
 	return hex.EncodeToString(sum[:16])
+}
+
+// emailID returns Message.EmailID, in the form that FETCH has.
+func emailID(id [16]byte) string {
+	if id == [16]byte{} {
+		return ""
+	}
+	return "M" + hex.EncodeToString(id[:])
 }
 
 // A Status is news about the watch of an account on a backend.

@@ -37,6 +37,8 @@ type Reader struct {
 	Store     Store
 	Names     Names
 	Upstreams Producer // nil if all accounts are local
+	// Deleted also describes messages that have been deleted since, while the built-in store keeps them.
+	Deleted bool
 }
 
 // describeBatch is the number of messages that are read at a time.
@@ -51,7 +53,7 @@ func (r *Reader) producer(e mailbox.Event) Producer {
 	if r.Upstreams != nil && r.OnUpstream(e) {
 		return r.Upstreams
 	}
-	return local{r.Store}
+	return local{r.Store, r.Deleted}
 }
 
 // Origin returns the user and the mailbox of any event, without reading a message.
@@ -127,6 +129,7 @@ func (r *Reader) Each(ctx context.Context, e mailbox.Event, consume func(Mail) e
 			m, ok := found[uid]
 			if !ok {
 				m = Message{UID: uint32(uid), Arrived: e.Change.Delivered, Missing: true}
+				m.EmailID = emailID(e.Change.EmailID)
 			}
 			err := consume(mailOfChange(e, origin, m))
 			if err != nil {

@@ -144,7 +144,9 @@ func (h *Hook) sendEach(ctx context.Context, e mailbox.Event, id string) error {
 	if resumed {
 		e = only(e, func(uids imap.UIDSet) imap.UIDSet { return uidset.Above(uids, last) })
 	}
-	return h.o.Names.Reader().Each(ctx, e, func(m newmail.Mail) error {
+	mails := h.o.Names.Reader()
+	mails.Deleted = true // unlike a phone, a program wants each mail that has arrived
+	return mails.Each(ctx, e, func(m newmail.Mail) error {
 		if err := h.send(ctx, MailEvent(m)); err != nil {
 			return err
 		}

@@ -53,6 +53,9 @@ func drawEvent(t *rapid.T) mailbox.Event {
 		c.Counts = mailbox.Counts{Messages: rapid.Uint32().Draw(t, "messages"), Size: rapid.Int64Min(0).Draw(t, "size"), UIDNext: imap.UID(rapid.Uint32().Draw(t, "next"))}
 		c.Truncated = rapid.Bool().Draw(t, "truncated")
 		c.Delivered = rapid.Bool().Draw(t, "delivered")
+		if c.Delivered {
+			c.EmailID[15] = rapid.Byte().Draw(t, "email ID")
+		}
 		e.Change = c
 	} else {
 		e.Report = rapid.StringN(0, 20, 80).Draw(t, "report")
@@ -74,6 +77,12 @@ func TestRoundTrip(t *testing.T) {
 		// A later version may append fields. This version must ignore them.
 		if got, err := Decode(append(b, rapid.SliceOf(rapid.Byte()).Draw(t, "added")...)); err != nil || !reflect.DeepEqual(got, e) {
 			t.Fatalf("an event with fields of a later version was decoded as %+v, %v", got, err)
+		}
+		if c := e.Change; c != nil && c.Delivered { // as earlier releases wrote it
+			b = b[:len(b)-len(c.EmailID)]
+			if got, err := Decode(b); err != nil || got.Change.EmailID != [16]byte{} {
+				t.Fatalf("an event without the ID was decoded as %+v, %v", got, err)
+			}
 		}
 		if n := rapid.IntRange(0, len(b)-1).Draw(t, "cut"); n < len(b) {
 			if _, err := Decode(b[:n]); err == nil {

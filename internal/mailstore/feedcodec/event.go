@@ -116,6 +116,9 @@ func appendEvent(dst []byte, e mailbox.Event) []byte {
 	if hasReport {
 		dst = appendText(dst, e.Report)
 	}
+	if e.Change != nil && e.Change.Delivered { // also a zero ID, so that later fields keep their place
+		dst = append(dst, e.Change.EmailID[:]...)
+	}
 	return dst
 }
 
@@ -192,6 +195,9 @@ func Decode(b []byte) (e mailbox.Event, err error) {
 	}
 	if e.Change == nil && present&eventReport != 0 {
 		e.Report = d.text()
+	}
+	if c := e.Change; c != nil && c.Delivered && len(d.b) >= len(c.EmailID) {
+		d.fill(c.EmailID[:])
 	}
 	// Bytes that remain in d.b are no failure: a later version has added fields.
 	if d.failed {

@@ -75,7 +75,7 @@ func Usage(list []Message) mailbox.QuotaUsage {
 func Rows(list []Message) []semantics.Message {
 	rows := make([]semantics.Message, len(list))
 	for i, m := range list {
-		rows[i] = semantics.Message{UID: m.UID, Size: m.Draft.Bytes, Flags: m.Flags, Delivery: m.Delivery}
+		rows[i] = semantics.Message{UID: m.UID, Size: m.Draft.Bytes, Flags: m.Flags, Delivery: m.Delivery, EmailID: m.Draft.EmailID}
 	}
 	return rows
 }

@@ -66,6 +66,9 @@ func (m Mailbox) add(list []Message, check func(op string, f mailbox.Flags) erro
 		Count(&c.Counts, 1, n.Size, n.Flags.System)
 		uidset.Add(&c.Added, n.UID)
 		c.Delivered = n.Delivery
+		if n.Delivery && len(list) == 1 {
+			c.EmailID = n.EmailID
+		}
 		flags.Add(n.UID, n.Flags)
 	}
 	all, err := m.makeRoom(all, used)

@@ -36,6 +36,7 @@ type Message struct {
 	Flags  mailbox.Flags
 	// Delivery marks a message that has newly arrived. It is not stored in the row.
 	Delivery bool
+	EmailID  [16]byte // only for Append
 }
 
 // Unchanged returns a Change without any effect.
