@@ -59,6 +59,10 @@ func TestDescribe(t *testing.T) {
 		size, _ := got["size"].(float64)
 		received := got["received"]
 		delete(got, "size")
+		if _, hasID := got["email_id"]; hasID != (name == local) {
+			t.Errorf("%s: only mail of the built-in store has an email_id, but got %v", name, got)
+		}
+		delete(got, "email_id")
 		if delete(got, "received"); !reflect.DeepEqual(got, want) || int(size) < len(describedMail) || received == nil {
 			t.Errorf("%s: size %v, received %v, %v\nwant %v", name, size, received, got, want)
 		}
