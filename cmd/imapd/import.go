@@ -58,7 +58,7 @@ Exit codes: 0 all mail was imported; 1 failure, or some mail could not be read o
 	cmd.Flags().StringVar(&o.Into, "into", "",
 		"`mailbox` for an mbox file or a Maildir (default INBOX), or the parent of all mailboxes in a directory")
 	cmd.Flags().BoolVar(&o.MboxO, "mboxo", false, `the mbox file quotes only "From ", not ">From "`)
-	cmd.Flags().BoolVar(&again, "again", false, "import all messages again, even those of earlier imports")
+	cmd.Flags().BoolVar(&again, "again", false, "forget earlier imports, and so bring back the messages that a mailbox no longer has")
 	from.flags(cmd)
 	return cmd
 }

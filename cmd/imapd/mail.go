@@ -4,7 +4,6 @@ import (
 	"errors"
 	"fmt"
 	"io"
-	"net/url"
 	"os"
 	"path/filepath"
 	"slices"
@@ -298,7 +297,9 @@ type mailOutput struct {
 
 // pathOf returns the name of the file of a message.
 func (o mailOutput) pathOf(x foundMail) string {
-	return filepath.Join(o.folder, fileName(x.user), fileName(x.mailbox), fmt.Sprintf("%d.eml", x.uid))
+	user, _ := fileName(x.user)
+	box, _ := fileName(x.mailbox)
+	return filepath.Join(o.folder, user, box, fmt.Sprintf("%d.eml", x.uid))
 }
 
 func (a *app) mailFetch() *cobra.Command {
@@ -308,7 +309,8 @@ func (a *app) mailFetch() *cobra.Command {
 		Use:   "fetch",
 		Short: "Write messages, or some of their headers",
 		Long: `Write the messages that match KEYS, unchanged. One message goes to standard output. Several
-messages need --output: each one becomes a file DIR/USER/MAILBOX/UID.eml.
+messages need --output: each one becomes a file DIR/USER/MAILBOX/UID.eml. A name that is too
+long for a directory is shortened, with a warning.
 
 With --headers, only these header fields are written, and an empty line after each message.`,
 		Example: `  imapd mail fetch --user alice@example.org --mailbox INBOX UID 4711
@@ -338,6 +340,9 @@ func (a *app) fetchMail(w *admin.MailWork, o mailOutput) error {
 	}
 	if len(list) > 1 && o.folder == "" && len(o.headers) == 0 {
 		return fmt.Errorf("%d messages match: use --output to write them into a directory, or more KEYS to select one", len(list))
+	}
+	if o.folder != "" {
+		a.warnOfShortenedNames(list)
 	}
 	written := 0
 	var files []string
@@ -409,13 +414,4 @@ func (a *app) writeMail(x foundMail, o mailOutput) (err error) {
 		return errors.Join(err, file.Close(), os.Remove(path)) // a part must not pass for the message
 	}
 	return file.Close()
-}
-
-// fileName turns the name of a user or mailbox into the name of one directory.
-func fileName(name string) string {
-	name = url.PathEscape(name)
-	if rest, ok := strings.CutPrefix(name, "."); ok { // such as ".."
-		name = "%2E" + rest
-	}
-	return name
 }

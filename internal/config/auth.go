@@ -49,8 +49,8 @@ type Auth struct {
 	CacheSize int `toml:"cache_size" default:"20000" min:"1" max:"10000000"`
 	// Whether Starling slows down password guessing. After a wrong password, the next attempt for
 	// that user from that address has to wait. After ten wrong passwords from one address (in IPv6,
-	// a /64 network), so do all users who have not logged in from there before. A password counts
-	// as wrong while it is being checked.
+	// a /64 network, except behind NAT64), so do all users who have not logged in from there before.
+	// A password counts as wrong while it is being checked.
 	Throttle bool `toml:"throttle" default:"true"`
 	// The delay after the first wrong password. It doubles with each different wrong password.
 	ThrottleBase time.Duration `toml:"throttle_base" default:"500ms" min:"1ms" max:"1m"`
