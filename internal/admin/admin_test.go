@@ -155,11 +155,11 @@ func testUsers(t *testing.T, c *Service) {
 		t.Error(err)
 	}
 	wantKind(t, change(ctx, c, SetPassword{User: "nobody", Password: "y"}), mailbox.NonExistent)
-	wantKind(t, change(ctx, c, RemoveUser{"b"}), mailbox.NonExistent)
+	wantKind(t, change(ctx, c, RemoveUser{User: "b"}), mailbox.NonExistent)
 	if _, err := Do(ctx, c, NewUser{Name: "gone"}); err != nil {
 		t.Error(err)
 	}
-	if err := change(ctx, c, RemoveUser{"gone"}); err != nil {
+	if err := change(ctx, c, RemoveUser{User: "gone"}); err != nil {
 		t.Error(err)
 	}
 }

@@ -96,6 +96,8 @@ type MailReport struct {
 	Duplicates int `json:"-"`
 	// OverQuota says that Error is of this kind.
 	OverQuota bool `json:"-"`
+	// NameShared says that Error is a refusal, because a shared mailbox has the name of a deleted one.
+	NameShared bool `json:"-"`
 }
 
 // A MailMessage describes a message that was found. From and Subject come from the sender, and may

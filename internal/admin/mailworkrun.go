@@ -123,11 +123,18 @@ func (r *mailRun) user(ctx context.Context, u mailbox.User) {
 		r.found.Store(true)
 		if r.Do == MailRestore {
 			to = destination{account: u.Account, name: cmp.Or(mailbox.CanonicalName(r.To), box.Name), create: true}
+			to.isNamesake = r.To == "" && !box.Deleted.IsZero()
 		}
 		err := r.mailbox(ctx, u.Name, box, &to)
 		if err != nil && ctx.Err() == nil && mailbox.KindOf(err) != mailbox.NonExistent { // otherwise the mailbox was deleted meanwhile
-			overQuota := mailbox.KindOf(err) == mailbox.OverQuota
-			r.report(MailReport{User: u.Name, Mailbox: box.Name, BoxID: box.ID.String(), Error: err.Error(), OverQuota: overQuota})
+			r.report(MailReport{
+				User:       u.Name,
+				Mailbox:    box.Name,
+				BoxID:      box.ID.String(),
+				Error:      err.Error(),
+				OverQuota:  mailbox.KindOf(err) == mailbox.OverQuota,
+				NameShared: errors.Is(err, errNameShared),
+			})
 		}
 	}
 	if r.ofDeleted() && r.Mailbox != "" && !r.found.Load() { // the mailbox may exist without having deleted messages
@@ -216,6 +223,11 @@ func (r *mailRun) change(ctx context.Context, box mailbox.ID, uids imap.UIDSet, 
 	if err := to.find(ctx, r.store); err != nil {
 		return 0, err
 	}
+	if to.isNamesake {
+		if err := refuseNewReaders(ctx, r.store, to, nil); err != nil {
+			return 0, err
+		}
+	}
 	switch r.Do {
 	case MailRestore:
 		copied, err = r.store.(keptMail).RestoreKept(ctx, box, to.id, uids)
@@ -277,6 +289,8 @@ type destination struct {
 	id      mailbox.ID // zero: there is no such mailbox yet
 	create  bool
 	created bool // by find
+	// isNamesake means that the name is that of a deleted mailbox, whose mail is being restored.
+	isNamesake bool
 }
 
 // find finds the mailbox, or creates it if it does not exist. It is called only when there are

@@ -64,6 +64,33 @@ func (p PasswordState) NewAccountNote() string {
 	return ""
 }
 
+// checkRemoval returns an error if the removal of a user could end a lock, or enable the user.
+func (s *Service) checkRemoval(ctx context.Context, name string) error {
+	if s.Sources == nil {
+		return nil
+	}
+	name, err := s.Names.Normalize(name)
+	if err != nil {
+		return err
+	}
+	u, err := s.Store.User(ctx, name)
+	switch {
+	case mailbox.KindOf(err) == mailbox.NonExistent:
+		return nil // the removal reports this, and an alias too
+	case err != nil:
+		return err
+	case u.Name != name || u.MayLogIn():
+		return nil
+	}
+	note := PasswordState{User: u.Name, SourcePassword: s.sourcePassword(ctx, u.Name)}.NewAccountNote()
+	if note == "" {
+		return nil
+	}
+	text := "the user is locked or disabled, but " + note +
+		`: remove the user from the source first, or use "imapd user remove --override-source"`
+	return &mailbox.Error{Kind: mailbox.Cannot, Op: "remove user", Text: text}
+}
+
 // SourceNote returns a sentence on the login source that has the user, or may have. It is empty if
 // there is none.
 func (p PasswordState) SourceNote() string {

@@ -52,7 +52,11 @@ func (v *request) restore() error {
 	if result.failed != nil { // the cause may have internal details
 		v.o.Log.Warn().Err(result.failed).Str("user", user.Name).Msg("the console could not restore all chosen messages")
 		reason := "The server's log has the reason."
-		if result.overQuota {
+		switch {
+		case result.nameShared:
+			reason = "Another folder has taken the name of the deleted one, and is shared. Rename that folder first, " +
+				"or let an administrator choose a folder with “imapd mail restore --to”."
+		case result.overQuota:
 			reason = v.explainQuota(user.Account, works)
 		}
 		text += " The others could not be restored. " + reason
@@ -93,6 +97,7 @@ type restoreResult struct {
 	hasFolders           bool            // messages of a deleted folder were restored
 	failed               error
 	overQuota            bool
+	nameShared           bool
 }
 
 func (r *restoreResult) add(report admin.MailReport) {
@@ -105,6 +110,7 @@ func (r *restoreResult) add(report admin.MailReport) {
 	if report.Error != "" {
 		r.failed = errors.New(report.Error)
 		r.overQuota = r.overQuota || report.OverQuota
+		r.nameShared = r.nameShared || report.NameShared
 	}
 }
 

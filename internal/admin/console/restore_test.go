@@ -85,6 +85,38 @@ func TestRestoredFolderIsNotShared(t *testing.T) {
 	b.get(deletedPath(ada)).press("Restore the folder").sees("Restored: 1 message, to Team.", "share it again")
 }
 
+// TestRestoreIntoSharedNamesake: the mail of a deleted folder does not go to a shared one with its name. That
+// of the shared folder itself does.
+func TestRestoreIntoSharedNamesake(t *testing.T) {
+	s, b := newKeepingSite(t)
+	must := func(err error) {
+		t.Helper()
+		if err != nil {
+			t.Fatal(err)
+		}
+	}
+	s.deliver(t, ada, "Subject: private\n\nText.\n")
+	s.work(t, admin.MailWork{Do: admin.MailMove, Mailbox: "INBOX", Keys: "ALL", To: "Team", Create: true})
+	u, err := s.store.User(t.Context(), ada)
+	must(err)
+	must(s.store.Delete(t.Context(), u.Account, "Team"))
+	s.deliver(t, ada, "Subject: public\n\nText.\n")
+	s.work(t, admin.MailWork{Do: admin.MailMove, Mailbox: "INBOX", Keys: "ALL", To: "Team", Create: true})
+	s.work(t, admin.MailWork{Do: admin.MailExpunge, Mailbox: "Team", Keys: "ALL"})
+	team, err := s.store.Lookup(t.Context(), u.Account, "Team")
+	must(err)
+	anyone := mailbox.Grantee{Group: mailbox.Anyone}
+	must(s.store.ChangeRights(t.Context(), mailbox.RightsChange{Mailbox: team.ID, Owner: u.Account, To: anyone, Add: mailbox.RightRead}))
+
+	b.get(deletedPath(ada)).press("Restore the folder").sees("Restored: 0 messages.", "is shared", "--to")
+	s.work(t, admin.MailWork{Do: admin.MailRestore, Keys: "SUBJECT public"})
+	s.work(t, admin.MailWork{Do: admin.MailRestore, Keys: "SUBJECT private", To: "Team"})
+	team, err = s.store.Lookup(t.Context(), u.Account, "Team")
+	if err != nil || team.Counts.Messages != 2 {
+		t.Errorf("%d messages, %v", team.Counts.Messages, err)
+	}
+}
+
 // TestFolderDeletedTwice: each deletion keeps its own subfolders, whichever the client has deleted first.
 func TestFolderDeletedTwice(t *testing.T) {
 	for name, seconds := range map[string][4]int64{ // of the deletions of Tax, Tax, Tax/2025 and Tax/2026
