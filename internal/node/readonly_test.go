@@ -81,7 +81,7 @@ func TestReadOnlyPassword(t *testing.T) {
 
 func checkReaderResponses(t *testing.T, reader *mailClient) {
 	for _, step := range []struct{ command, want string }{
-		{"SELECT Work", `(?s)PERMANENTFLAGS \(\).*\nOK [^[]`},
+		{"SELECT Work", `(?s)PERMANENTFLAGS \(\).*\nOK \[READ-WRITE\]`},
 		{"FETCH 1 BODY[TEXT]", `(?s)text.*\nOK`},
 		{`STORE 1 +FLAGS (\Seen)`, `^\nOK`},
 		{`STORE 1 +FLAGS (\deleted)`, `^\nNO \[NOPERM\]`},
