@@ -10,7 +10,7 @@ import (
 )
 
 // A user sees the mailboxes that another one shares only after accepting them. Clients have no command for
-// that, so SUBSCRIBE accepts all mailboxes of an owner, and UNSUBSCRIBE or DELETE declines them.
+// that, so SUBSCRIBE accepts all mailboxes of an owner, and DELETE declines them.
 
 // acceptOffer accepts the mailboxes of an owner, if name is the owner's folder or lies below it.
 func (ac access) acceptOffer(name string) error {
