@@ -37,6 +37,8 @@ type Incoming struct {
 	// Binary means that the client has sent a literal8 (RFC 3516 §4.4). A backend must get one too,
 	// or it changes the line ends in binary parts.
 	Binary bool
+	// NonSync means that the client has sent the whole message without waiting for permission (RFC 7888).
+	NonSync bool
 }
 
 // Appended is the outcome of Append.

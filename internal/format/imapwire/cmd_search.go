@@ -184,7 +184,7 @@ func (e *Encoder) placed(name string, items []Placed) {
 func (e *Encoder) NoUpdate(tag, reason string) {
 	e.Begin("", imap.StatusResponseTypeNo)
 	e.Raw("[NOUPDATE ")
-	e.quoted(tag)
+	e.Quoted(tag)
 	e.Raw("] ")
 	e.Text(reason)
 }

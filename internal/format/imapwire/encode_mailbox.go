@@ -91,7 +91,7 @@ func (e *Encoder) delim(r rune) {
 	if r == 0 {
 		e.NIL()
 	} else {
-		e.quoted(ExchangeSeparator(string([]byte{byte(r)}), e.Delimiter))
+		e.Quoted(ExchangeSeparator(string([]byte{byte(r)}), e.Delimiter))
 	}
 }
 

@@ -41,7 +41,7 @@ func (e *Encoder) ESearchPartial(
 // searchTag begins an ESEARCH response for the command with this tag.
 func (e *Encoder) searchTag(tag string, uid bool) {
 	e.Raw("* ESEARCH (TAG ")
-	e.quoted(tag)
+	e.Quoted(tag)
 	e.Raw(")")
 	if uid {
 		e.Raw(" UID")
@@ -51,7 +51,7 @@ func (e *Encoder) searchTag(tag string, uid bool) {
 // ESearchIn appends a whole ESEARCH response for one of several mailboxes (RFC 7377 §2.1).
 func (e *Encoder) ESearchIn(tag, mailbox string, uidValidity uint32, o *imap.SearchOptions, d *imap.SearchData) {
 	e.Raw("* ESEARCH (TAG ")
-	e.quoted(tag)
+	e.Quoted(tag)
 	e.Raw(" MAILBOX ")
 	e.Mailbox(mailbox)
 	e.Raw(" UIDVALIDITY ")

@@ -123,7 +123,7 @@ func (e *Encoder) InProgress(tag string, done, goal uint32, text string) {
 	if strings.Contains(tag, "]") {
 		e.NIL()
 	} else {
-		e.quoted(tag)
+		e.Quoted(tag)
 	}
 	if goal == 0 {
 		e.Raw(" NIL NIL")

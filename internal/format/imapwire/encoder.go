@@ -72,14 +72,15 @@ func (e *Encoder) String(s string) {
 	}
 	charsetAllowed := !has8Bit || (e.UTF8 && utf8.ValidString(s))
 	if charsetAllowed && !hasLineEnd && len(s) <= maxQuoted {
-		e.quoted(s)
+		e.Quoted(s)
 		return
 	}
 	e.LiteralHeader(int64(len(s)), false)
 	e.Buf = append(e.Buf, s...)
 }
 
-func (e *Encoder) quoted(s string) {
+// Quoted appends s as a quoted string. It must contain neither NUL nor a line end.
+func (e *Encoder) Quoted(s string) {
 	e.Buf = append(e.Buf, '"')
 	for i := range len(s) {
 		if s[i] == '"' || s[i] == '\\' {
@@ -108,7 +109,7 @@ func (e *Encoder) AString(s string) {
 		}
 	}
 	if s == "" || strings.EqualFold(s, "NIL") {
-		e.quoted(s)
+		e.Quoted(s)
 		return
 	}
 	e.Raw(s)

@@ -24,6 +24,18 @@ const (
 	Name                      // a mailbox name, in UTF-8; the Decoder returns none, because it does not know the command
 )
 
+// Words returns the arguments that consist of these words.
+func Words(words ...string) []Value {
+	var list []Value
+	for i, word := range words {
+		if i > 0 {
+			list = append(list, Value{Punctuation, " "})
+		}
+		list = append(list, Value{Word, word})
+	}
+	return list
+}
+
 // maxValues limits the values of one command.
 const maxValues = 10_000
 

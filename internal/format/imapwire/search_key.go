@@ -27,9 +27,14 @@ type SearchKey interface {
 // A KeyWriter writes the parts of search keys for a server.
 type KeyWriter interface {
 	Raw(text string)           // words, numbers, spaces and parentheses
+	Atom(word string)          // one word from the client
 	Text(text string)          // as a quoted string or a literal
+	Keyword(name string)       // the whole key KEYWORD; name may be any text
 	Arguments(unknown []Value) // of a SearchOther
 }
+
+// NoMessage is a search key that matches nothing. IMAP has no word for it.
+const NoMessage = "NOT ALL"
 
 // WriteKeys writes search keys, whose sets must consist of UIDs.
 func WriteKeys(w KeyWriter, keys SearchKey) { keys.write(w, false) }
@@ -144,15 +149,21 @@ func (k SearchSet) write(w KeyWriter, _ bool) {
 	if set, _ := k.Set.(imap.UIDSet); len(set) > 0 {
 		w.Raw("UID " + set.String())
 	} else {
-		w.Raw("NOT ALL")
+		w.Raw(NoMessage)
 	}
 }
 
 func (k SearchFlag) write(w KeyWriter, _ bool) {
-	if name, system := strings.CutPrefix(string(k), `\`); system {
-		w.Raw(strings.ToUpper(name))
+	name, isSystem := strings.CutPrefix(string(k), `\`)
+	if !isSystem {
+		w.Keyword(name)
+		return
+	}
+	key := strings.ToUpper(name)
+	if _, known := bareKeys[key].(SearchFlag); known {
+		w.Raw(key)
 	} else {
-		w.Raw("KEYWORD " + name)
+		w.Raw(NoMessage)
 	}
 }
 
@@ -162,7 +173,8 @@ func (k SearchText) write(w KeyWriter, _ bool) {
 	}
 	switch {
 	case k.In == InHeader && k.Envelope:
-		w.Raw(k.Field + " ")
+		w.Atom(k.Field)
+		w.Raw(" ")
 	case k.In == InHeader:
 		w.Raw("HEADER ")
 		w.Text(k.Field)
@@ -199,11 +211,12 @@ func (k SearchSaved) write(w KeyWriter, _ bool) {
 func (SearchSaveDates) write(w KeyWriter, _ bool) { w.Raw("SAVEDATESUPPORTED") }
 
 func (k SearchObjectID) write(w KeyWriter, _ bool) {
-	w.Raw(either(k.Thread, "THREADID ", "EMAILID ") + k.ID)
+	w.Raw(either(k.Thread, "THREADID ", "EMAILID "))
+	w.Atom(k.ID)
 }
 
 func (k SearchOther) write(w KeyWriter, _ bool) {
-	w.Raw(k.Name)
+	w.Atom(k.Name)
 	if len(k.Argument) > 0 {
 		w.Raw(" ")
 	}

@@ -87,7 +87,7 @@ func (e *Enable) write(w *writer) {
 	w.raw("ENABLE")
 	for _, name := range e.Caps {
 		w.raw(" ")
-		w.raw(string(name))
+		w.atom(string(name))
 	}
 }
 

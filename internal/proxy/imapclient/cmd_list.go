@@ -56,7 +56,8 @@ func (l *List) write(w *writer) {
 	w.raw(l.name())
 	w.raw(" ")
 	if len(l.Select) > 0 {
-		w.raw("(" + strings.Join(l.Select, " ") + ") ")
+		w.atoms(l.Select)
+		w.raw(" ")
 	}
 	w.mailbox(l.Reference)
 	w.raw(" ")

@@ -176,29 +176,26 @@ func (a *authenticate) write(w *writer) {
 		return
 	}
 	w.raw("AUTHENTICATE ")
-	w.raw(a.auth.mechanism)
-	first := base64.StdEncoding.EncodeToString(a.auth.initial)
+	w.atom(a.auth.mechanism)
 	if a.initialResponse {
 		w.raw(" ")
-		w.raw(first)
-	} else {
-		w.raw("\r\n")
-		w.await()
-		if w.dead() {
-			return
-		}
-		w.secret = true
-		w.raw(first)
+		w.raw(base64.StdEncoding.EncodeToString(a.auth.initial))
 	}
-	w.raw("\r\n")
+}
+
+func (a *authenticate) converse(w *writer) {
+	if a.auth.mechanism == "" {
+		return
+	}
+	if !a.initialResponse {
+		w.respond(base64.StdEncoding.EncodeToString(a.auth.initial))
+	}
 	// Any further challenge reports a failure, which the client must acknowledge (RFC 7628).
 	for range maxChallenges {
-		w.await()
-		if w.dead() {
-			return
-		}
-		w.raw(a.auth.failureReply)
-		w.raw("\r\n")
+		w.respond(a.auth.failureReply)
+	}
+	if w.dead() {
+		return
 	}
 	w.fail(&ProtocolError{Msg: "too many AUTHENTICATE challenges"})
 }

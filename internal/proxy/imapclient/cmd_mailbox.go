@@ -2,7 +2,6 @@ package imapclient
 
 import (
 	"math"
-	"strings"
 
 	"github.com/emersion/go-imap/v2"
 )
@@ -23,11 +22,9 @@ func (c *Create) write(w *writer) {
 	w.raw("CREATE ")
 	w.mailbox(c.Mailbox)
 	if len(c.Use) > 0 {
-		uses := make([]string, len(c.Use))
-		for i, u := range c.Use {
-			uses[i] = string(u)
-		}
-		w.raw(" (USE (" + strings.Join(uses, " ") + "))")
+		w.raw(" (USE ")
+		w.atoms(c.Use)
+		w.raw(")")
 	}
 }
 

@@ -5,8 +5,6 @@ import (
 	"fmt"
 	"io"
 	"regexp"
-	"strings"
-	"unicode/utf8"
 
 	"github.com/emersion/go-imap/v2"
 
@@ -52,33 +50,18 @@ func (x *Raw) write(w *writer) {
 func (w *writer) values(list []imapwire.Value) {
 	for _, v := range list {
 		switch v.Form {
-		case imapwire.Word, imapwire.Punctuation:
+		case imapwire.Word:
+			w.atom(v.Text)
+		case imapwire.Punctuation:
 			w.raw(v.Text)
 		case imapwire.Quoted:
-			w.passed(v.Text, false, false)
+			w.string(v.Text)
 		case imapwire.Name:
-			sent := w.serverName(v.Text)
-			w.noteMailbox(v.Text, sent)
-			w.passed(sent, false, false)
+			w.mailbox(v.Text)
 		default:
-			w.passed(v.Text, true, v.Form == imapwire.Literal8)
+			w.literal(v.Text, v.Form == imapwire.Literal8)
 		}
 	}
-}
-
-// passed writes a string. If it needs a literal, passed waits for the server's permission: a server
-// that does not know the command may take the lines of a non-synchronizing literal for commands.
-func (w *writer) passed(s string, literal, binary bool) {
-	if w.dead() {
-		return
-	}
-	if !literal && len(s) <= maxQuoted && strings.IndexFunc(s, func(r rune) bool { return r >= utf8.RuneSelf }) < 0 {
-		w.e.String(s)
-		return
-	}
-	w.e.LiteralHeader(int64(len(s)), binary)
-	w.await()
-	w.raw(s)
 }
 
 // code records the argument of a response code. The last one is that of the tagged response.

@@ -3,7 +3,6 @@ package imapclient
 import (
 	"context"
 	"slices"
-	"strings"
 
 	"github.com/emersion/go-imap/v2"
 
@@ -71,7 +70,7 @@ func (s *Search) write(w *writer) {
 		}
 	}
 	// A server with UTF8=ACCEPT enabled refuses CHARSET (RFC 6855 §3).
-	if !isASCII(s.Key) && !w.c.utf8 {
+	if !hasOnlyASCII(s.Key) && !w.c.utf8 {
 		w.raw("CHARSET UTF-8 ")
 	}
 	if s.below > 0 {
@@ -194,7 +193,9 @@ func (s *Sort) write(w *writer) {
 		}
 		words = append(words, string(by.Key))
 	}
-	w.raw("UID SORT (" + strings.Join(words, " ") + ") UTF-8 UID ")
+	w.raw("UID SORT ")
+	w.atoms(words)
+	w.raw(" UTF-8 UID ")
 	w.uids(s.UIDs)
 }
 
@@ -206,18 +207,34 @@ func (s *Sort) data(c *Conn, kind string, r *reader) bool {
 type keyWriter struct{ *writer }
 
 func (w keyWriter) Raw(text string)                    { w.raw(text) }
+func (w keyWriter) Atom(word string)                   { w.atom(word) }
 func (w keyWriter) Text(text string)                   { w.string(text) }
 func (w keyWriter) Arguments(unknown []imapwire.Value) { w.values(unknown) }
 
-// isASCII reports whether all texts in key are ASCII.
-func isASCII(key imapwire.SearchKey) bool {
-	ascii := func(s string) bool { return strings.IndexFunc(s, func(r rune) bool { return r >= 0x80 }) < 0 }
+func (w keyWriter) Keyword(name string) {
+	switch {
+	case !isKeyword(name):
+		w.raw(imapwire.NoMessage)
+	case !isASCII(name) && w.c.MayBeDovecot(): // it refuses such atoms
+		w.raw("KEYWORD ")
+		w.string(name)
+	default:
+		w.raw("KEYWORD ")
+		w.atom(name)
+	}
+}
+
+// isKeyword reports whether a message can have this keyword: reader.flags would return it.
+func isKeyword(name string) bool { return isWord(name) && validFlag([]byte(name)) }
+
+// hasOnlyASCII reports whether all texts in key are ASCII.
+func hasOnlyASCII(key imapwire.SearchKey) bool {
 	return imapwire.EveryKey(key, func(k imapwire.SearchKey) bool {
 		switch k := k.(type) {
 		case imapwire.SearchText:
-			return ascii(k.Text)
+			return isASCII(k.Text)
 		case imapwire.SearchOther:
-			return !slices.ContainsFunc(k.Argument, func(v imapwire.Value) bool { return !ascii(v.Text) })
+			return !slices.ContainsFunc(k.Argument, func(v imapwire.Value) bool { return !isASCII(v.Text) })
 		}
 		return true
 	})

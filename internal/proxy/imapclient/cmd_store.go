@@ -43,7 +43,7 @@ func (s *Store) write(w *writer) {
 		w.raw(".SILENT")
 	}
 	w.raw(" ")
-	w.flags(s.Flags)
+	w.atoms(s.Flags)
 }
 
 func (s *Store) update(r *reader, u *Update) bool {

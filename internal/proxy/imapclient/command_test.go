@@ -24,8 +24,8 @@ func TestLogin(t *testing.T) {
 		"LOGIN": {auth: imapclient.PasswordLogin("ada", `a"b\c`), steps: []step{{`LOGIN "ada" "a\"b\\c"`, "$ OK [CAPABILITY IMAP4rev1 IDLE] in\n"}}},
 		"LOGIN with a literal": {auth: imapclient.PasswordLogin("ada", "zäh"), steps: []step{
 			{`LOGIN "ada" {4}`, "+ go on\n"}, {"zäh", "* CAPABILITY IMAP4rev1 IDLE\n$ OK in\n"}}},
-		"LOGIN with a literal that needs no permission": {caps: "LITERAL+", auth: imapclient.PasswordLogin("ada", "zäh"), steps: []step{
-			{`LOGIN "ada" {4+}`, ""}, {"zäh", "$ OK in\n"}, {"CAPABILITY", "* CAPABILITY IMAP4rev1 IDLE\n$ OK done\n"}}},
+		"LOGIN with a literal, which waits in spite of LITERAL+": {caps: "LITERAL+", auth: imapclient.PasswordLogin("ada", "zäh"), steps: []step{
+			{`LOGIN "ada" {4}`, "+ go on\n"}, {"zäh", "$ OK in\n"}, {"CAPABILITY", "* CAPABILITY IMAP4rev1 IDLE\n$ OK done\n"}}},
 		"LOGIN whose literal is refused": {auth: imapclient.PasswordLogin("ada", "zäh"), fails: true, steps: []step{
 			{`LOGIN "ada" {4}`, "$ BAD no literals\n"}}},
 		"LOGIN refused": {auth: imapclient.PasswordLogin("ada", "x"), fails: true, code: imap.ResponseCodeAuthenticationFailed, steps: []step{
@@ -269,7 +269,7 @@ func TestSearch(t *testing.T) {
 }
 
 func TestSearchCharset(t *testing.T) {
-	c := dial(t, "LITERAL-", step{"UID SEARCH CHARSET UTF-8 TEXT {2+}", ""}, step{"ü", "* SEARCH\n$ OK none\n"})
+	c := dial(t, "LITERAL-", step{"UID SEARCH CHARSET UTF-8 TEXT {2}", "+ go on\n"}, step{"ü", "* SEARCH\n$ OK none\n"})
 	s := imapclient.Search{Key: imapwire.SearchText{In: imapwire.InText, Text: "ü"}}
 	do(t, c, &s)
 	same(t, "UIDs", s.UIDs, uids())
@@ -395,7 +395,7 @@ func TestCyrusAppend(t *testing.T) {
 func TestAppendTooShort(t *testing.T) {
 	for size, steps := range map[int64][]step{6: nil, 60_000: {{`APPEND "x" {60000+}`, ""}}} {
 		c := dial(t, "LITERAL+", steps...)
-		err := c.Do(t.Context(), &imapclient.Append{Mailbox: "x", Messages: []imapclient.Message{{Size: size, Body: strings.NewReader("hello")}}})
+		err := c.Do(t.Context(), &imapclient.Append{Mailbox: "x", Messages: []imapclient.Message{{Size: size, Body: strings.NewReader("hello"), NonSync: true}}})
 		ended[*imapclient.NetworkError](t, c, err)
 	}
 }

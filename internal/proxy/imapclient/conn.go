@@ -108,6 +108,7 @@ type pending struct {
 	// mailboxes are the names among its arguments, as sent and in UTF-8. A refusal may repeat them.
 	mailboxes []string
 	done      bool
+	unsent    bool          // done, because the writer has rejected it
 	limit     *messageLimit // from the answer
 	more      bool          // done, but to be sent again for further messages
 }
@@ -282,7 +283,8 @@ func (c *Conn) run(cmds []Command) error {
 		err = c.wait()
 	}
 	if err == nil {
-		if len(cmds) > 0 { // otherwise the server was not asked
+		wasAsked := slices.ContainsFunc(c.pending, func(p *pending) bool { return !p.unsent })
+		if len(cmds) > 0 && wasAsked {
 			c.noteRoundTrip(time.Since(begun))
 		}
 		return FirstError(cmds...)
@@ -371,6 +373,9 @@ func (c *Conn) advance(repeat bool, until Command) (atMessage bool, err error) {
 		if until != nil && c.isDone(until) {
 			break
 		}
+		if c.current() == nil { // the server has refused the repeated command before its literal
+			continue
+		}
 		switch a, err := c.step(); {
 		case err != nil:
 			return false, err
@@ -456,6 +461,14 @@ type Command interface {
 	code(c *Conn, code imap.ResponseCode, arg *reader) bool
 	reply() *Reply
 }
+
+// A converser is a Command that goes on after its first line, in turns with the server.
+type converser interface{ converse(w *writer) }
+
+var (
+	_ converser = (*idle)(nil)
+	_ converser = (*authenticate)(nil)
+)
 
 // An ender is a Command with work to do after its tagged response.
 type ender interface{ ended(c *Conn) }

@@ -16,6 +16,8 @@ var ErrClosed = errors.New("connection is closed")
 
 // A StatusError is a server's NO or BAD to a command (RFC 9051 §7.1.2, §7.1.3). The connection
 // stays usable, unless the server has refused a login by an untagged NO and has closed it.
+//
+// A command whose arguments cannot be written gets a BAD too, without being sent.
 type StatusError struct {
 	Command string // such as "UID FETCH"; never its arguments
 	Type    imap.StatusResponseType
@@ -25,9 +27,13 @@ type StatusError struct {
 
 	ownText  string // Text without the mailbox names of the command, if it repeats any
 	untagged bool   // see refusal.Response.Untagged
+	unsent   bool   // the BAD is the writer's
 }
 
 func (e *StatusError) Error() string {
+	if e.unsent {
+		return fmt.Sprintf("%s was not sent: %s", e.Command, e.Text)
+	}
 	if e.Code != "" {
 		return fmt.Sprintf("%s: server says %s [%s] %q", e.Command, e.Type, e.Code, e.Text)
 	}
@@ -113,6 +119,12 @@ func newStatusError(p *pending, s *status) *StatusError {
 		e.ownText = text + " " // not empty
 	}
 	return e
+}
+
+// unsentError returns the error for a command that the writer rejects.
+func unsentError(cmd Command) *StatusError {
+	const text = "an argument contains a character that IMAP does not allow there"
+	return &StatusError{Command: cmd.name(), Type: imap.StatusResponseTypeBad, Text: text, unsent: true}
 }
 
 // ReasonOf returns the reason in the text of the NO or BAD in err's tree, or Unclear.

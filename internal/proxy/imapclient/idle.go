@@ -27,7 +27,7 @@ func (c *Conn) IdleThenNoop(ctx, until context.Context, wanted func() bool) erro
 	return finish(err)
 }
 
-// An idle is the command IDLE. Its write method does all the work, including the wait.
+// An idle is the command IDLE. Its method converse does all the work, including the wait.
 type idle struct {
 	Reply
 	until     context.Context
@@ -36,9 +36,10 @@ type idle struct {
 
 func (*idle) name() string { return "IDLE" }
 
-func (i *idle) write(w *writer) {
+func (*idle) write(w *writer) { w.raw("IDLE") }
+
+func (i *idle) converse(w *writer) {
 	c := w.c
-	w.raw("IDLE\r\n")
 	w.await()
 	if w.dead() {
 		return

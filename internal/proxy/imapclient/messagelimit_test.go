@@ -14,9 +14,9 @@ import (
 // §3.1).
 func TestMessageLimit(t *testing.T) {
 	c := dial(t, "",
-		step{"UID SEARCH UNSEEN", "* SEARCH 8 9\n$ OK [MESSAGELIMIT 3 7] partial\n"},
-		step{"UID SEARCH UID 1:6 UNSEEN", "* SEARCH 5\n$ OK [MESSAGELIMIT 3 4] partial\n"},
-		step{"UID SEARCH UID 1:3 UNSEEN", "* SEARCH 1\n$ OK done\n"},
+		step{"UID SEARCH NOT SEEN", "* SEARCH 8 9\n$ OK [MESSAGELIMIT 3 7] partial\n"},
+		step{"UID SEARCH UID 1:6 NOT SEEN", "* SEARCH 5\n$ OK [MESSAGELIMIT 3 4] partial\n"},
+		step{"UID SEARCH UID 1:3 NOT SEEN", "* SEARCH 1\n$ OK done\n"},
 		step{`UID STORE 1:5,9 (UNCHANGEDSINCE 7) +FLAGS (\Seen)`, "* 5 FETCH (UID 9 FLAGS (\\Seen))\n* NO [MESSAGELIMIT 3 4] partial\n$ OK [MODIFIED 5] conflict\n"},
 		step{`UID STORE 1:3 (UNCHANGEDSINCE 7) +FLAGS (\Seen)`, "* 1 FETCH (UID 1 FLAGS (\\Seen))\n$ OK [MODIFIED 2] conflict\n"},
 		step{"UID EXPUNGE 1:9", "* 9 EXPUNGE\n$ OK [MESSAGELIMIT 1 9] partial\n"},
@@ -26,7 +26,7 @@ func TestMessageLimit(t *testing.T) {
 		step{`UID MOVE 3:5 "A"`, "* OK [COPYUID 7 5 11] x\n$ OK [MESSAGELIMIT 1 5] partial\n"},
 		step{`UID MOVE 3:4 "A"`, "* OK [COPYUID 7 3:4 12:13] x\n$ OK done\n"},
 	)
-	search := imapclient.Search{Key: imapwire.SearchFlag("\\Unseen")}
+	search := imapclient.Search{Key: imapwire.SearchNot{Key: imapwire.SearchFlag(`\Seen`)}}
 	store := imapclient.Store{UIDs: uids(1, 5, 9, 9), Op: imap.StoreFlagsAdd, Flags: []imap.Flag{imap.FlagSeen}, UnchangedSince: new(mailbox.ModSeq(7))}
 	move := imapclient.Copy{UIDs: uids(3, 5), Mailbox: "A", Move: true}
 	for _, cmd := range []imapclient.Command{&search, &store, &imapclient.Expunge{UIDs: uids(1, 9)}, &imapclient.Expunge{}, &move} {

@@ -65,6 +65,7 @@ func (c *Conn) observeCommands(err error) {
 	_, refused := errors.AsType[*StatusError](err)
 	for _, p := range c.pending {
 		switch {
+		case p.unsent:
 		case p.done && p.cmd.reply().Err != nil && c.lackedMessages(p):
 		case p.done:
 			c.observeCommand(p.cmd, p.cmd.reply().Err)

@@ -95,6 +95,13 @@ func FuzzNames(f *testing.F) {
 			switch tag, line, _ := strings.Cut(string(b), " "); {
 			case strings.HasPrefix(line, "LIST"):
 				s.nc.Send("* LIST () \"/\" " + quote(raw) + "\r\n" + tag + " OK\r\n")
+			case got == "" && strings.HasSuffix(line, "}\r\n"):
+				got = line
+				s.tag = tag
+				s.nc.Send("+ go on\r\n")
+			case got != "":
+				got += string(b)
+				s.nc.Send(s.tag + " OK\r\n")
 			default:
 				got = line
 				s.nc.Send(tag + " OK\r\n")
@@ -107,7 +114,7 @@ func FuzzNames(f *testing.F) {
 			return // it could not be displayed
 		}
 		do(t, c, &imapclient.Delete{Mailbox: l.Entries[0].Name})
-		if _, literal, ok := strings.Cut(got, "+}\r\n"); ok {
+		if _, literal, ok := strings.Cut(got, "}\r\n"); ok {
 			got = `DELETE "` + strings.TrimSuffix(literal, "\r\n") + "\"\r\n"
 			if strings.ContainsAny(literal, `"\`) {
 				got = "DELETE " + quote([]byte(strings.TrimSuffix(literal, "\r\n"))) + "\r\n"

@@ -82,7 +82,7 @@ func TestAcknowledgementOutlivesFailedWrite(t *testing.T) {
 			t.Fatal(err)
 		}
 		upload := func(size int) *imapclient.Append {
-			return &imapclient.Append{Mailbox: "A", Messages: []imapclient.Message{{Size: int64(size), Body: strings.NewReader(strings.Repeat("x", size))}}}
+			return &imapclient.Append{Mailbox: "A", Messages: []imapclient.Message{{Size: int64(size), Body: strings.NewReader(strings.Repeat("x", size)), NonSync: true}}}
 		}
 		first, second := upload(1), upload(large)
 		ended[*imapclient.NetworkError](t, c, c.Do(t.Context(), first, second))

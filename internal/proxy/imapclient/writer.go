@@ -3,51 +3,114 @@ package imapclient
 import (
 	"io"
 	"slices"
-	"strings"
-	"time"
-	"unicode/utf8"
-
-	"github.com/emersion/go-imap/v2"
 
 	"github.com/starling-mail/starling/internal/format/imapwire"
 )
 
-const (
-	// flushSize is how many octets are collected before they are written.
-	flushSize = 16 << 10
-	// maxQuoted is the longest string sent in quotes, in octets.
-	maxQuoted = 1000
-	// literalMinus is the longest literal allowed by LITERAL- (RFC 7888 §5), in octets.
-	literalMinus = 4096
-)
+// flushSize is how many octets are collected before they are written.
+const flushSize = 16 << 10
 
 // A writer writes commands. Its first error ends the connection and prevents further writes.
+//
+// No text can become a second command, whatever the callers have checked. A command is composed whole by
+// the methods in arguments.go, none of which can end a line, and is sent only if all its parts are valid.
+// A server that refuses a line takes the next one for a command, even if that is the content of a literal.
+// So a literal waits for the server's "+". The only exception is in Append.write.
 type writer struct {
 	c *Conn
 	e imapwire.Encoder
 	p *pending // the command being written
+
+	// These fields describe the command while it is composed.
+	start    int // its index in e.Buf
+	literals []literal
+	invalid  bool // one of its parts
+
 	// refused is set if the server has ended the command before it was complete. The rest must not
 	// be sent.
 	refused bool
-	secret  bool // the buffer holds credentials, to be cleared after writing
+	secret  bool // the operation sends credentials, to be cleared after writing
 	err     error
 }
 
-// command writes one command.
+// A literal is a string or a message that follows a line of its command (RFC 9051 §4.3).
+type literal struct {
+	body   io.Reader
+	size   int64
+	binary bool // literal8
+	waits  bool // for the server's permission
+	at     int  // the offset of its header in the text of the command
+}
+
+// command writes one command. An invalid one ends at once, with an error of its own.
 func (w *writer) command(p *pending) {
 	if w.err != nil {
 		return
 	}
 	w.c.traceCommand()
-	w.p, w.refused, w.e.UTF8 = p, false, w.c.utf8
-	w.e.Buf = slices.Grow(w.e.Buf, commandSize)
-	w.raw(p.tag)
-	w.raw(" ")
-	p.cmd.write(w)
-	w.raw("\r\n")
+	w.compose(p)
+	if w.invalid {
+		w.reject()
+		return
+	}
+	if len(w.literals) > 0 {
+		w.sendLiterals()
+	}
+	if cmd, ok := p.cmd.(converser); ok {
+		cmd.converse(w)
+	}
 	if len(w.e.Buf) > flushSize {
 		w.flush()
 	}
+}
+
+// compose appends the text of a command to the buffer, without its literals. It sends nothing.
+func (w *writer) compose(p *pending) {
+	w.p = p
+	w.refused = false
+	w.invalid = false
+	w.literals = nil
+	w.start = len(w.e.Buf)
+	w.e.UTF8 = w.c.utf8
+	w.e.Buf = slices.Grow(w.e.Buf, commandSize)
+	w.e.Raw(p.tag)
+	w.e.SP()
+	p.cmd.write(w)
+	w.e.CRLF()
+}
+
+// reject removes the composed command from the buffer, and ends it.
+func (w *writer) reject() {
+	clear(w.e.Buf[w.start:])
+	w.e.Buf = w.e.Buf[:w.start]
+	w.p.done = true
+	w.p.unsent = true
+	w.p.cmd.reply().Err = unsentError(w.p.cmd)
+}
+
+// sendLiterals writes the composed command again, with the literals in their places.
+func (w *writer) sendLiterals() {
+	text := slices.Clone(w.e.Buf[w.start:])
+	defer clear(text) // it may have a password
+	clear(w.e.Buf[w.start:])
+	w.e.Buf = w.e.Buf[:w.start]
+
+	written := 0
+	for _, l := range w.literals {
+		w.e.Buf = append(w.e.Buf, text[written:l.at]...)
+		written = l.at
+		w.e.LiteralHeader(l.size, l.binary)
+		if l.waits {
+			w.await()
+		} else {
+			w.e.Buf = append(w.e.Buf[:len(w.e.Buf)-len("}\r\n")], "+}\r\n"...)
+		}
+		w.copy(l.body, l.size)
+		if w.dead() {
+			return
+		}
+	}
+	w.e.Buf = append(w.e.Buf, text[written:]...)
 }
 
 // flush writes the collected octets.
@@ -55,7 +118,6 @@ func (w *writer) flush() error {
 	w.send(w.e.Buf)
 	if w.secret {
 		clear(w.e.Buf)
-		w.secret = false
 	}
 	w.e.Buf = w.e.Buf[:0]
 	return w.err
@@ -75,6 +137,8 @@ func (w *writer) send(b []byte) {
 // release frees the buffer unless it is small enough to keep for the next command.
 func (w *writer) release() {
 	w.p = nil
+	w.literals = nil
+	w.secret = false
 	if cap(w.e.Buf) > commandSize {
 		w.e.Buf = nil
 	}
@@ -89,94 +153,9 @@ func (w *writer) fail(err error) {
 // dead reports whether writing has ended, by an error or because the server refused the command.
 func (w *writer) dead() bool { return w.err != nil || w.refused }
 
-// raw writes s unchanged.
-func (w *writer) raw(s string) {
-	if !w.dead() {
-		w.e.Raw(s)
-	}
-}
-
-func (w *writer) number(n uint64) {
-	if !w.dead() {
-		w.e.Number(n)
-	}
-}
-
-// uids writes a set, which must not be empty.
-func (w *writer) uids(set imap.UIDSet) {
-	if !w.dead() {
-		w.e.UIDSet(set)
-	}
-}
-
-// date writes a date and time.
-func (w *writer) date(t time.Time) {
-	if !w.dead() {
-		w.e.DateTime(t)
-	}
-}
-
-// string writes s as a quoted string or a literal.
-func (w *writer) string(s string) {
-	quotable := len(s) <= maxQuoted && strings.IndexFunc(s, func(r rune) bool {
-		return r == 0 || r == '\r' || r == '\n' || r >= utf8.RuneSelf
-	}) < 0
-	if quotable || w.e.UTF8 && len(s) <= maxQuoted && utf8.ValidString(s) && !strings.ContainsAny(s, "\r\n\x00") {
-		if !w.dead() {
-			w.e.String(s)
-		}
-		return
-	}
-	w.literal(int64(len(s)), false)
-	w.raw(s)
-}
-
-// mailbox writes a mailbox name, given in UTF-8.
-func (w *writer) mailbox(name string) {
-	sent := w.serverName(name)
-	w.noteMailbox(name, sent)
-	w.string(sent)
-}
-
-// noteMailbox records a name for pending.mailboxes.
-func (w *writer) noteMailbox(name, sent string) {
-	w.p.mailboxes = append(w.p.mailboxes, name)
-	if sent != name {
-		w.p.mailboxes = append(w.p.mailboxes, sent)
-	}
-}
-
-// flags writes a list of flags. They must be atoms, with or without a backslash.
-func (w *writer) flags(flags []imap.Flag) {
-	if !w.dead() {
-		w.e.Flags(flags)
-	}
-}
-
-// WaitsForLiteral reports whether a literal of this size is sent only after the server's permission. Cyrus
-// 3.6 allows non-synchronizing literals, but if it cannot store a message (full disk), it executes the lines
-// of the message as commands.
-func (c *Conn) WaitsForLiteral(size int64) bool {
-	allowed := c.caps.Has(imap.CapLiteralPlus) || size <= literalMinus && c.caps.Has(imap.CapLiteralMinus)
-	return !allowed || c.IsCyrus()
-}
-
-// literal writes the header of a literal of n octets, and waits for the server's permission if necessary.
-func (w *writer) literal(n int64, binary bool) {
-	if w.dead() {
-		return
-	}
-	w.e.LiteralHeader(n, binary)
-	if w.c.WaitsForLiteral(n) {
-		w.await()
-	} else {
-		w.e.Buf = append(w.e.Buf[:len(w.e.Buf)-len("}\r\n")], "+}\r\n"...)
-	}
-}
-
 // await waits for the server's "+".
 func (w *writer) await() {
-	if w.flush() != nil {
+	if w.dead() || w.flush() != nil {
 		return
 	}
 	ok, err := w.c.await(w.p)
@@ -184,6 +163,15 @@ func (w *writer) await() {
 		w.err = err
 	}
 	w.refused = w.err == nil && !ok
+}
+
+// respond waits for the server's "+", and answers with a line of base64.
+func (w *writer) respond(line string) {
+	w.await()
+	if !w.dead() {
+		w.e.Raw(line)
+		w.e.CRLF()
+	}
 }
 
 // errShort reports a message that is shorter than announced.

@@ -47,6 +47,8 @@ type backend struct {
 	random        *rand.Rand        // see delay
 	// intercept, if set, gets each line before the server does, and reports whether it has ended the connection.
 	intercept func(g *gate, line string) bool
+	// rewrite, if set, returns what the server gets in place of a node's line.
+	rewrite func(g *gate, line string) string
 }
 
 func newBackend(t *testing.T, s *scenario) *backend {
@@ -114,6 +116,17 @@ func (b *backend) intercepts(g *gate, line string) bool {
 	intercept := b.intercept
 	b.mu.Unlock()
 	return intercept != nil && intercept(g, line)
+}
+
+// rewritten returns a line as the server gets it.
+func (b *backend) rewritten(g *gate, line string) string {
+	b.mu.Lock()
+	rewrite := b.rewrite
+	b.mu.Unlock()
+	if rewrite == nil || !g.fromNode {
+		return line
+	}
+	return rewrite(g, line)
 }
 
 // takeCommands returns the commands that have passed any gate since the last call, without tags.

@@ -171,6 +171,7 @@ func (g *gate) run() {
 		if b.intercepts(g, line) {
 			return
 		}
+		line = b.rewritten(g, line)
 		if meanwhile := b.dueStall(g); meanwhile != nil {
 			g.stall(line, meanwhile)
 		} else {

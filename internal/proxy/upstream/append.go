@@ -183,7 +183,7 @@ func (batch *uploadBatch) countSendable(c *imapclient.Conn) int {
 	takesKeywords := c.IsDovecot() || batch.session.takesKeywords.Load()
 	waiting := 0
 	for i, u := range batch.uploads {
-		if c.WaitsForLiteral(u.command.Messages[0].Size) {
+		if c.WaitsForLiteral(u.command.Messages[0]) {
 			waiting++
 		}
 		mayBeRepeated := u.flags.Keywords != "" && !takesKeywords // later messages must not overtake it

@@ -197,9 +197,9 @@ func plainSection(s *imapwire.FetchSection) imapwire.FetchSection {
 const noField = "X-Starling-No-Such-Field"
 
 func fields(list []string) []string {
-	odd := func(f string) bool {
-		return strings.IndexFunc(f, func(r rune) bool { return r <= ' ' || r >= 0x7f || strings.ContainsRune(`"\():[]<>{}`, r) }) >= 0
-	}
+	const maxLine = 998 // RFC 5322 §2.1.1
+	oddChar := func(r rune) bool { return r <= ' ' || r >= 0x7f || strings.ContainsRune(`"\():[]<>{}`, r) }
+	odd := func(f string) bool { return len(f) > maxLine || strings.ContainsFunc(f, oddChar) }
 	if !slices.ContainsFunc(list, odd) {
 		return list
 	}

@@ -118,6 +118,7 @@ func appendCommand(b *box, messages []mailstore.Incoming, keywords bool) *imapcl
 			Size:     d.Size(),
 			Body:     d.Reader(),
 			Binary:   d.nul || m.Binary && b.session.can(imap.CapBinary),
+			NonSync:  m.NonSync,
 		})
 	}
 	return cmd

@@ -39,7 +39,7 @@ func TestReplace(t *testing.T) {
 				r, err := s.Replace(s.Context(), from, 2, to, mailstore.Incoming{Draft: d})
 				same(t, "kind", mailbox.KindOf(err), c.kind)
 				same(t, "UIDs", fmt.Sprint(r.UIDValidity, " ", r.UIDs), c.uids)
-				same(t, "commands", st.came()[:2], []string{`SELECT "INBOX"`, `UID REPLACE 2 "Other" {1+}`})
+				same(t, "commands", st.came()[:2], []string{`SELECT "INBOX"`, `UID REPLACE 2 "Other" {1}`})
 			})
 		})
 	}

@@ -4,7 +4,6 @@ import (
 	"bytes"
 	"context"
 	"errors"
-	"fmt"
 
 	"github.com/emersion/go-imap/v2"
 
@@ -34,7 +33,7 @@ func (f *fetcher) Thread(ctx context.Context, box mailbox.ID, uids imap.UIDSet, 
 		responses = boundedBuffer{limit: min(int64(c.Exists())*int64(perMessage)+slack, maxThreads)}
 		thread := &imapclient.Raw{
 			Command:   "UID THREAD",
-			Arguments: []imapwire.Value{{Form: imapwire.Word, Text: fmt.Sprint(algorithm, " UTF-8 UID ", uids)}},
+			Arguments: imapwire.Words(string(algorithm), "UTF-8", "UID", uids.String()),
 			To:        &responses,
 			Local:     func(name string) string { return name },
 		}

@@ -1,0 +1,131 @@
+package imapclient
+
+import (
+	"strings"
+	"time"
+	"unicode/utf8"
+
+	"github.com/emersion/go-imap/v2"
+)
+
+// These methods compose a command. They send nothing, and an invalid part fails the whole command.
+
+// maxQuoted is the longest string sent in quotes, in octets.
+const maxQuoted = 1000
+
+// raw writes words, spaces, parentheses and whole quoted strings.
+func (w *writer) raw(s string) {
+	if !staysInLine(s) {
+		w.invalid = true
+		return
+	}
+	w.e.Raw(s)
+}
+
+// staysInLine reports whether s neither ends a line, nor begins a literal, nor leaves a string open.
+func staysInLine(s string) bool {
+	inQuotes := false
+	escaped := false
+	for i := range len(s) {
+		switch c := s[i]; {
+		case c < ' ':
+			return false
+		case escaped:
+			escaped = false
+		case c == '\\':
+			escaped = inQuotes
+		case c == '"':
+			inQuotes = !inQuotes
+		case c == '{' && !inQuotes:
+			return false
+		}
+	}
+	return !inQuotes
+}
+
+// atom writes one word.
+func (w *writer) atom(s string) {
+	if !isWord(s) {
+		w.invalid = true
+		return
+	}
+	w.e.Raw(s)
+}
+
+// isWord reports whether every server reads s as at most one argument. That is more than the grammar's atom:
+// flags have backslashes, patterns have wildcards, and some servers' keywords are not ASCII.
+func isWord(s string) bool {
+	return s != "" && !strings.ContainsFunc(s, func(r rune) bool { return r <= ' ' || strings.ContainsRune("(){\"\x7f", r) })
+}
+
+// atoms writes a list of words, such as flags, in parentheses.
+func (w *writer) atoms[T ~string](list []T) {
+	w.raw("(")
+	for i, word := range list {
+		if i > 0 {
+			w.raw(" ")
+		}
+		w.atom(string(word))
+	}
+	w.raw(")")
+}
+
+func (w *writer) number(n uint64) { w.e.Number(n) }
+
+// uids writes a set, which must not be empty.
+func (w *writer) uids(set imap.UIDSet) { w.e.UIDSet(set) }
+
+// date writes a date and time.
+func (w *writer) date(t time.Time) { w.e.DateTime(t) }
+
+// string writes s as a quoted string or a literal.
+func (w *writer) string(s string) {
+	if w.isQuotable(s) {
+		w.e.Quoted(s)
+	} else {
+		w.literal(s, false)
+	}
+}
+
+// isQuotable reports whether s needs no literal.
+func (w *writer) isQuotable(s string) bool {
+	if len(s) > maxQuoted || strings.ContainsAny(s, "\r\n\x00") {
+		return false
+	}
+	takesUTF8 := w.e.UTF8 || w.c.IsDovecot() // Dovecot always does, which saves a round trip
+	return isASCII(s) || takesUTF8 && utf8.ValidString(s)
+}
+
+func isASCII(s string) bool {
+	return !strings.ContainsFunc(s, func(r rune) bool { return r >= utf8.RuneSelf })
+}
+
+// mailbox writes a mailbox name, given in UTF-8.
+func (w *writer) mailbox(name string) {
+	sent := w.serverName(name)
+	w.p.mailboxes = append(w.p.mailboxes, name)
+	if sent != name {
+		w.p.mailboxes = append(w.p.mailboxes, sent)
+	}
+	w.string(sent)
+}
+
+// literal writes s as a literal that waits for the server's permission.
+func (w *writer) literal(s string, binary bool) {
+	w.stream(literal{body: strings.NewReader(s), size: int64(len(s)), binary: binary, waits: true})
+}
+
+// stream puts l at the end of the command. Its body is read only when it is sent.
+func (w *writer) stream(l literal) {
+	l.at = len(w.e.Buf) - w.start
+	w.literals = append(w.literals, l)
+}
+
+// lineLength returns the length of the command after its last literal, in octets.
+func (w *writer) lineLength() int {
+	length := len(w.e.Buf) - w.start
+	if len(w.literals) > 0 {
+		length -= w.literals[len(w.literals)-1].at
+	}
+	return length
+}
