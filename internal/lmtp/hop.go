@@ -189,7 +189,7 @@ func (h *hop) endedHere() bool {
 
 // report passes the result for a recipient to its route.
 func (h *hop) report(r *Route, err error) {
-	if r.Result == nil {
+	if r.Result == nil || errors.Is(err, errLineBreak) {
 		return
 	}
 	_, refused := errors.AsType[*smtp.SMTPError](err)
@@ -292,7 +292,13 @@ func (h *hop) offer(command string) error {
 	return err
 }
 
+// errLineBreak fails one command. The hop goes on, because nothing was sent.
+var errLineBreak = errors.New("an argument for the server contains a line break")
+
 func (h *hop) writeCommand(command string) error {
+	if strings.ContainsAny(command, "\r\n") {
+		return errLineBreak
+	}
 	h.tap().Resume(tracing.Command, tracing.Response)
 	_, err := io.WriteString(h, command+"\r\n")
 	if err != nil {

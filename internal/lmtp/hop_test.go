@@ -254,3 +254,18 @@ func TestRoutingLoop(t *testing.T) {
 		}
 	}
 }
+
+// TestLineBreakInRecipient: the server gets nothing of such a command, and the mail is deferred.
+func TestLineBreakInRecipient(t *testing.T) {
+	for _, name := range []string{"alice\r\nRSET", "alice\n", "alice\r"} {
+		far := script(t, nil, nil)
+		d := forwardingTo(t, Route{Address: far.address, User: name}).talk(t)
+		d.send("LHLO x\r\nMAIL FROM:<>\r\nRCPT TO:<alice@example.org>\r\n")
+		for _, reply := range []string{"250 ", "250 ", "451 "} {
+			d.expect(reply)
+		}
+		if got := far.received(); strings.Contains(got, "alice") {
+			t.Errorf("%q: the server has got %q", name, got)
+		}
+	}
+}

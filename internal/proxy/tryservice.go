@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"context"
 	"crypto/tls"
+	"errors"
 	"io"
 	"net"
 	"net/textproto"
@@ -140,6 +141,9 @@ func limitedText(socket net.Conn) *textproto.Conn {
 
 // askLMTP sends a command, and returns the text of a positive reply.
 func askLMTP(text *textproto.Conn, command string) (string, error) {
+	if strings.ContainsAny(command, "\r\n") {
+		return "", errors.New("an argument for the server contains a line break")
+	}
 	if err := text.PrintfLine("%s", command); err != nil {
 		return "", err
 	}

@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"strings"
 	"time"
 
 	"github.com/starling-mail/starling/internal/auth"
@@ -131,8 +132,16 @@ func (e Entry) checkPlace(l Login) error {
 		return fmt.Errorf("%w: %w", errEntry, e.fault)
 	case e.Disabled:
 		return auth.ErrDisabled
+	case e.hasLineBreak():
+		return fmt.Errorf("%w: a value for the user's server contains a line break", errEntry)
 	case l.Delivery:
 		return nil
 	}
 	return e.Restrictions.Check(l.Remote)
+}
+
+// hasLineBreak reports whether a value could end a command to the user's server.
+func (e Entry) hasLineBreak() bool {
+	values := append([]string{e.Place.Host, e.Place.Port, e.Place.User, e.Place.Master, e.Place.Password}, e.Names...)
+	return strings.ContainsAny(strings.Join(values, ""), "\r\n")
 }

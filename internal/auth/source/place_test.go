@@ -147,6 +147,21 @@ func TestPlaceInSQL(t *testing.T) {
 	}
 }
 
+// TestLineBreakInPlace: such a value makes its user's entry invalid, also for mail.
+func TestLineBreakInPlace(t *testing.T) {
+	for _, entry := range []Entry{
+		{Place: auth.Place{User: "ada\n"}},
+		{Place: auth.Place{Host: "imap1\r"}},
+		{Place: auth.Place{Port: "143\r\n"}},
+		{Names: []string{"ada\n"}},
+	} {
+		_, err := placeSource(&movingBackend{entry: entry}).Place(t.Context(), Login{User: "ada", Delivery: true}, false)
+		if !errors.Is(err, errEntry) {
+			t.Errorf("%v, %q: got %v, want an invalid entry", entry.Place, entry.Names, err)
+		}
+	}
+}
+
 // TestPlaceInLDAP reads attributes of an entry, found by a search or by a template.
 func TestPlaceInLDAP(t *testing.T) {
 	server, config := startLDAP(t)

@@ -242,11 +242,20 @@ func (t *Target) saslFor(offered []string) (mechanism string, messages []string)
 // exchange sends a command that logs in, and answers the server's challenges with the messages. A server
 // that refuses a token sends one more challenge, whose answer has no content (RFC 7628 §3.2.3).
 func (s *server) exchange(command string, messages []string, emptyAnswer string, read func(*lineConn) (response, error)) (response, error) {
-	r, err := s.do(command, read)
-	for i, m := range append(messages, emptyAnswer) {
+	var answers [][]string
+	for _, m := range messages {
+		answers = append(answers, []string{m})
+	}
+	return s.exchangeLines([]string{command}, answers, emptyAnswer, read)
+}
+
+// exchangeLines is exchange for a command and messages with literals.
+func (s *server) exchangeLines(command []string, messages [][]string, emptyAnswer string, read func(*lineConn) (response, error)) (response, error) {
+	r, err := s.doLines(command, read)
+	for i, m := range append(messages, []string{emptyAnswer}) {
 		if err == nil && r.challenge {
 			s.sentCredentials = i >= len(messages)-1
-			r, err = s.do(m, read)
+			r, err = s.doLines(m, read)
 		}
 	}
 	if err == nil && r.challenge {

@@ -71,9 +71,19 @@ func (t *lineConn) say(lines ...string) error {
 	return err
 }
 
-// do sends a command and reads the response with read.
+var errLineBreak = errors.New("an argument for the server contains a line break")
+
+// do sends a command of one line, and reads the response with read.
 func (t *lineConn) do(command string, read func(*lineConn) (response, error)) (response, error) {
-	if err := t.say(command); err != nil {
+	return t.doLines([]string{command}, read)
+}
+
+// doLines is do for a command with a literal, whose content is a line of its own.
+func (t *lineConn) doLines(command []string, read func(*lineConn) (response, error)) (response, error) {
+	if slices.ContainsFunc(command, func(line string) bool { return strings.ContainsAny(line, "\r\n") }) {
+		return response{}, errLineBreak
+	}
+	if err := t.say(command...); err != nil {
 		return response{}, err
 	}
 	return read(t)

@@ -178,14 +178,19 @@ func (sieve) login(_ context.Context, s *server, c *client) (response, error) {
 	}
 	offered, _ := fields(s.features, `"SASL"`)
 	mechanism, messages := s.saslFor(unquoted(offered))
-	for i, m := range messages {
-		messages[i] = fmt.Sprintf("{%d+}\r\n%s", len(m), m)
-	}
 	command := "AUTHENTICATE " + quote(mechanism)
 	if len(messages) == 1 {
-		command += " " + messages[0]
-		messages = nil
 		s.sentCredentials = true
+		return s.exchangeLines(withLiteral(command+" ", messages[0]), nil, `""`, readSieve)
 	}
-	return s.exchange(command, messages, `""`, readSieve)
+	var answers [][]string
+	for _, m := range messages {
+		answers = append(answers, withLiteral("", m))
+	}
+	return s.exchangeLines([]string{command}, answers, `""`, readSieve)
+}
+
+// withLiteral returns the lines of a command that ends with a literal (RFC 5804 §4).
+func withLiteral(start, content string) []string {
+	return []string{fmt.Sprintf("%s{%d+}", start, len(content)), content}
 }
