@@ -6,7 +6,6 @@ import (
 	"io"
 	"io/fs"
 	"math"
-	"os"
 	"path/filepath"
 	"strconv"
 	"strings"
@@ -25,9 +24,9 @@ const courierList = ":list"
 // Recent changes are not in the index yet. Each is in a file of its own, with the name
 // ".NUMBER.MESSAGE" or "MESSAGE". If a message has several such files, the one without a number is
 // the newest, and then the one with the highest number.
-func readCourierKeywords(maildir string) (map[string][]imap.Flag, error) {
+func (root sourceRoot) readCourierKeywords(maildir string) (map[string][]imap.Flag, error) {
 	folder := filepath.Join(maildir, courierKeywords)
-	entries, err := os.ReadDir(folder)
+	entries, err := root.readDir(folder)
 	if errors.Is(err, fs.ErrNotExist) {
 		return nil, nil
 	}
@@ -35,7 +34,7 @@ func readCourierKeywords(maildir string) (map[string][]imap.Flag, error) {
 		return nil, err
 	}
 	keywords := make(map[string][]imap.Flag)
-	err = readIndex(folder, courierList, func(r io.Reader) error { return readCourierList(r, keywords) })
+	err = root.readIndex(folder, courierList, func(r io.Reader) error { return readCourierList(r, keywords) })
 	if err != nil {
 		return nil, err
 	}
@@ -45,7 +44,7 @@ func readCourierKeywords(maildir string) (map[string][]imap.Flag, error) {
 		if !ok || version < newest[base] {
 			continue
 		}
-		err := readIndex(folder, e.Name(), func(r io.Reader) (err error) {
+		err := root.readIndex(folder, e.Name(), func(r io.Reader) (err error) {
 			newest[base] = version
 			keywords[base], err = readWords(bufio.NewScanner(r))
 			return err

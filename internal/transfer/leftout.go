@@ -9,10 +9,11 @@ import (
 	"fmt"
 	"io"
 	"io/fs"
-	"os"
 	"path/filepath"
 	"slices"
 	"strings"
+
+	"github.com/starling-mail/starling/internal/base/display"
 )
 
 // A LeftOut is a file or directory of a Source that is not imported.
@@ -49,7 +50,7 @@ func writeLeftOut(w *bufio.Writer, c Count) {
 				line += fmt.Sprintf("%s%s (%d times)", separator, name(named[0]), len(named))
 			}
 		}
-		fmt.Fprintln(w, line)
+		fmt.Fprintln(w, display.Printable(line))
 	}
 }
 
@@ -82,7 +83,7 @@ func (t *tree) doubt(path string, err error) {
 }
 
 func (t *tree) relative(path string) string {
-	if short, err := filepath.Rel(t.root, path); err == nil {
+	if short, err := filepath.Rel(string(t.root), path); err == nil {
 		return short
 	}
 	return path
@@ -91,7 +92,7 @@ func (t *tree) relative(path string) string {
 // examine records a file or directory that mail programs do not show, such as a hidden one. It reads
 // the beginning of each file to find out whether there is mail.
 func (t *tree) examine(path string) {
-	mail, err := findMail(t.ctx, path)
+	mail, err := t.root.findMail(t.ctx, path)
 	switch {
 	case mail != "":
 		const format = "mail programs do not show it, but %s looks like mail. To import it, run imapd import with this path"
@@ -105,7 +106,10 @@ func (t *tree) examine(path string) {
 
 // findMail returns the path of the first file with mail at or below path, or "" if there is none.
 // If it finds no mail, but could not read all files, it returns the first error.
-func findMail(ctx context.Context, path string) (mail string, err error) {
+func (root sourceRoot) findMail(ctx context.Context, path string) (mail string, err error) {
+	if _, err := root.stat(path); err != nil {
+		return "", err
+	}
 	path, err = filepath.EvalSymlinks(path) // WalkDir does not follow links
 	if err != nil {
 		return "", err
@@ -117,7 +121,7 @@ func findMail(ctx context.Context, path string) (mail string, err error) {
 		}
 		found := false
 		if err == nil && e.Type().IsRegular() {
-			found, err = startsLikeMail(file)
+			found, err = root.startsLikeMail(file)
 		}
 		if found {
 			mail = file
@@ -140,8 +144,8 @@ var mailFields = []string{"from", "to", "subject", "received", "return-path", "d
 
 // startsLikeMail reports whether a file begins like an mbox file, a message or an archive of
 // Outlook. The file may be compressed.
-func startsLikeMail(path string) (bool, error) {
-	file, err := os.Open(path)
+func (root sourceRoot) startsLikeMail(path string) (bool, error) {
+	file, err := root.open(path)
 	if err != nil {
 		return false, err
 	}

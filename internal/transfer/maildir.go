@@ -38,14 +38,14 @@ func isMaildir(path string) bool {
 
 // openMaildirFolder reads the index files of one folder and lists its messages. The result others
 // has the paths of files and directories in cur and new that mail servers do not show.
-func openMaildirFolder(path, name string) (f Folder, others []string, err error) {
-	index, err := readMaildirIndex(path)
+func (root sourceRoot) openMaildirFolder(path, name string) (f Folder, others []string, err error) {
+	index, err := root.readMaildirIndex(path)
 	if err != nil {
 		return f, nil, err
 	}
-	files, others, err := listMaildir(path, index.UIDs)
-	f = Folder{Name: name, UIDValidity: index.Validity, UIDNext: index.Next, Items: maildirItems(path, files, index)}
-	f.modSeq = readLogModSeq(path)
+	files, others, err := root.listMaildir(path, index.UIDs)
+	f = Folder{Name: name, UIDValidity: index.Validity, UIDNext: index.Next, Items: root.maildirItems(path, files, index)}
+	f.modSeq = root.readLogModSeq(path)
 	for _, file := range files {
 		f.Size += file.size
 	}
@@ -54,7 +54,7 @@ func openMaildirFolder(path, name string) (f Folder, others []string, err error)
 
 // maildirItems yields the doubts about the index, the listed messages, and then the messages that
 // have appeared since.
-func maildirItems(path string, listed []maildirFile, index maildirIndex) iter.Seq2[Item, error] {
+func (root sourceRoot) maildirItems(path string, listed []maildirFile, index maildirIndex) iter.Seq2[Item, error] {
 	keywords, doubts := index.keywords, index.doubts // the list of UIDs need not stay in memory
 	return func(yield func(Item, error) bool) {
 		for _, doubt := range doubts {
@@ -62,7 +62,7 @@ func maildirItems(path string, listed []maildirFile, index maildirIndex) iter.Se
 				return
 			}
 		}
-		live := newLiveMaildir(path, listed)
+		live := root.newLiveMaildir(path, listed)
 		yieldAll := func(files []maildirFile) bool {
 			for _, f := range files {
 				if !yield(live.item(f, keywords)) {
@@ -91,19 +91,19 @@ func maildirItems(path string, listed []maildirFile, index maildirIndex) iter.Se
 func (m *liveMaildir) item(f maildirFile, keywords maildirKeywordList) (Item, error) {
 	item, err := m.follow(f, func(current maildirFile) (Item, error) {
 		f = current
-		return maildirItem(f, keywords)
+		return m.root.maildirItem(f, keywords)
 	})
 	if !hasSuffixFold(f.name, eml) {
 		item.Open = func() (io.ReadCloser, error) {
-			return m.follow(f, func(current maildirFile) (io.ReadCloser, error) { return openMail(current.path) })
+			return m.follow(f, func(current maildirFile) (io.ReadCloser, error) { return m.root.openMail(current.path) })
 		}
 	}
 	return item, err
 }
 
-func maildirItem(f maildirFile, keywords maildirKeywordList) (Item, error) {
+func (root sourceRoot) maildirItem(f maildirFile, keywords maildirKeywordList) (Item, error) {
 	if hasSuffixFold(f.name, eml) { // Thunderbird's store with a file for each message has the flags in the header
-		item, err := messageFile{f.path, f.name, f.size}.item(nil)
+		item, err := messageFile{root, f.path, f.name, f.size}.item(nil)
 		item.Key = item.File + "/" + item.Sum
 		return item, err
 	}
@@ -113,7 +113,7 @@ func maildirItem(f maildirFile, keywords maildirKeywordList) (Item, error) {
 		UID:    f.uid,
 		Flags:  flags,
 		Weight: f.size,
-		Open:   func() (io.ReadCloser, error) { return openMail(f.path) },
+		Open:   func() (io.ReadCloser, error) { return root.openMail(f.path) },
 	}
 	info, err := os.Stat(f.path)
 	if err != nil {
@@ -192,8 +192,8 @@ func maildirDate(base string, modified time.Time, open func() (io.ReadCloser, er
 }
 
 // openMail opens the file of a message. Dovecot's zlib plugin may have compressed it.
-func openMail(path string) (io.ReadCloser, error) {
-	file, err := os.Open(path)
+func (root sourceRoot) openMail(path string) (io.ReadCloser, error) {
+	file, err := root.open(path)
 	if err != nil {
 		return nil, err
 	}

@@ -6,7 +6,6 @@ import (
 	"io"
 	"io/fs"
 	"maps"
-	"os"
 	"path/filepath"
 	"slices"
 
@@ -24,8 +23,8 @@ type maildirIndex struct {
 // nothing. If f does not understand the content, the error is a Doubt: the messages can be imported
 // without this file. An error of reading is no Doubt: a later import may be able to read the file, but
 // would not add its keywords to the messages of this one.
-func readIndex(path, name string, f func(io.Reader) error) error {
-	file, err := os.Open(filepath.Join(path, name))
+func (root sourceRoot) readIndex(path, name string, f func(io.Reader) error) error {
+	file, err := root.open(filepath.Join(path, name))
 	if errors.Is(err, fs.ErrNotExist) {
 		return nil
 	}
@@ -66,7 +65,7 @@ func isDoubt(err error) bool {
 
 // readMaildirIndex reads all index files of a Maildir. It returns an error only if one of them
 // cannot be read, because the user can change that before the import.
-func readMaildirIndex(path string) (x maildirIndex, err error) {
+func (root sourceRoot) readMaildirIndex(path string) (x maildirIndex, err error) {
 	uids := func(r io.Reader) error {
 		if x.Validity != 0 {
 			return nil // Courier's list is older than Dovecot's
@@ -82,12 +81,12 @@ func readMaildirIndex(path string) (x maildirIndex, err error) {
 		return err
 	}
 	errs := []error{
-		readIndex(path, uidListFile, uids),
-		readIndex(path, courierUIDs, uids), // it has the same format
-		readIndex(path, keywordsFile, letters),
+		root.readIndex(path, uidListFile, uids),
+		root.readIndex(path, courierUIDs, uids), // it has the same format
+		root.readIndex(path, keywordsFile, letters),
 	}
-	x.keywords.files, err = readCourierKeywords(path)
-	for _, err := range append(errs, err, x.readFurtherKeywords(path)) {
+	x.keywords.files, err = root.readCourierKeywords(path)
+	for _, err := range append(errs, err, x.readFurtherKeywords(root, path)) {
 		if doubt, ok := errors.AsType[*Doubt](err); ok {
 			x.doubts = append(x.doubts, doubt)
 		} else if err != nil {
@@ -99,7 +98,7 @@ func readMaildirIndex(path string) (x maildirIndex, err error) {
 
 // readFurtherKeywords reads the keywords that have no letter from Dovecot's index. Such keywords
 // exist only if all letters are in use.
-func (x *maildirIndex) readFurtherKeywords(path string) error {
+func (x *maildirIndex) readFurtherKeywords(root sourceRoot, path string) error {
 	letters := x.keywords.letters
 	if letters == nil || slices.Contains(letters, "") {
 		return nil
@@ -109,10 +108,10 @@ func (x *maildirIndex) readFurtherKeywords(path string) error {
 		return nil // Export has already named the lost keywords
 	}
 	index := newDovecotIndex(slices.Sorted(maps.Values(x.UIDs)))
-	err := readIndex(path, dovecotIndexFile, index.readState)
+	err := root.readIndex(path, dovecotIndexFile, index.readState)
 	for _, log := range []string{dovecotLogFile + ".2", dovecotLogFile} { // the older one first
 		if err == nil {
-			err = readIndex(path, log, index.readLog)
+			err = root.readIndex(path, log, index.readLog)
 		}
 	}
 	switch {

@@ -29,9 +29,9 @@ func (f maildirFile) base() string {
 
 // readMaildir returns the messages without their UIDs and sizes. The result others has the paths of
 // all other files and directories.
-func readMaildir(path string) (files []maildirFile, others []string, err error) {
+func (root sourceRoot) readMaildir(path string) (files []maildirFile, others []string, err error) {
 	for _, sub := range []string{"new", "cur"} { // in the order in which messages move
-		entries, err := os.ReadDir(filepath.Join(path, sub))
+		entries, err := root.readDir(filepath.Join(path, sub))
 		if errors.Is(err, fs.ErrNotExist) {
 			continue
 		}
@@ -40,7 +40,8 @@ func readMaildir(path string) (files []maildirFile, others []string, err error) 
 		}
 		for _, e := range entries {
 			full := filepath.Join(path, sub, e.Name())
-			if strings.HasPrefix(e.Name(), ".") || e.IsDir() {
+			mayBeFile := e.Type().IsRegular() || e.Type() == fs.ModeSymlink
+			if strings.HasPrefix(e.Name(), ".") || !mayBeFile {
 				others = append(others, full)
 			} else {
 				files = append(files, maildirFile{path: full, name: e.Name()})
@@ -53,8 +54,8 @@ func readMaildir(path string) (files []maildirFile, others []string, err error) 
 // listMaildir lists messages in ascending order of UID. Messages without a UID come last, in the
 // order of their file names, which begin with the time of delivery. The result others has the paths
 // of all other files and directories.
-func listMaildir(path string, uids map[string]imap.UID) (files []maildirFile, others []string, err error) {
-	named, others, err := readMaildir(path)
+func (root sourceRoot) listMaildir(path string, uids map[string]imap.UID) (files []maildirFile, others []string, err error) {
+	named, others, err := root.readMaildir(path)
 	if err != nil {
 		return nil, nil, err
 	}
@@ -89,13 +90,14 @@ const maxListings = 4
 
 // A liveMaildir finds the messages that were renamed or added after a Maildir was listed.
 type liveMaildir struct {
+	root   sourceRoot
 	path   string
 	listed map[string]bool        // bases of the messages that the import knows of
 	latest map[string]maildirFile // the last listing, by base; nil until a file is missing
 }
 
-func newLiveMaildir(path string, files []maildirFile) *liveMaildir {
-	m := &liveMaildir{path: path, listed: make(map[string]bool, len(files))}
+func (root sourceRoot) newLiveMaildir(path string, files []maildirFile) *liveMaildir {
+	m := &liveMaildir{root: root, path: path, listed: make(map[string]bool, len(files))}
 	for _, f := range files {
 		m.listed[f.base()] = true
 	}
@@ -123,7 +125,7 @@ func (m *liveMaildir) follow[T any](f maildirFile, read func(maildirFile) (T, er
 // find looks for a missing file under another name. One listing serves many files.
 func (m *liveMaildir) find(missing maildirFile) (maildirFile, bool) {
 	if m.latest == nil || m.latest[missing.base()].path == missing.path {
-		files, _, err := readMaildir(m.path)
+		files, _, err := m.root.readMaildir(m.path)
 		if err != nil {
 			return maildirFile{}, false // the caller reports the missing file
 		}
@@ -139,7 +141,7 @@ func (m *liveMaildir) find(missing maildirFile) (maildirFile, bool) {
 // unlisted returns the messages that no earlier listing had. They have arrived since, or were
 // renamed while their directory was read.
 func (m *liveMaildir) unlisted() ([]maildirFile, error) {
-	files, _, err := readMaildir(m.path)
+	files, _, err := m.root.readMaildir(m.path)
 	if err != nil {
 		return nil, err
 	}

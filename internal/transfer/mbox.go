@@ -15,8 +15,8 @@ import (
 )
 
 // openMbox opens an mbox file, or a file with a single message. The Source has one folder.
-func openMbox(path string, info fs.FileInfo, o Options) (*Source, error) {
-	file, err := openText(path)
+func (root sourceRoot) openMbox(path string, info fs.FileInfo, o Options) (*Source, error) {
+	file, err := root.openText(path)
 	if err != nil {
 		return nil, &fs.PathError{Op: "import", Path: path, Err: err}
 	}
@@ -24,18 +24,18 @@ func openMbox(path string, info fs.FileInfo, o Options) (*Source, error) {
 	name := cmp.Or(o.Into, mailbox.Inbox)
 	if file.message {
 		return &Source{Path: path, Kind: "message", Folders: []Folder{{
-			Name: name, Size: info.Size(), Items: messageItems([]messageFile{{path, info.Name(), info.Size()}}),
+			Name: name, Size: info.Size(), Items: root.messageItems([]messageFile{{root, path, info.Name(), info.Size()}}),
 		}}}, nil
 	}
-	return &Source{Path: path, Kind: "mbox", Folders: []Folder{mboxFolder(path, name, info, o)}}, nil
+	return &Source{Path: path, Kind: "mbox", Folders: []Folder{root.mboxFolder(path, name, info, o)}}, nil
 }
 
-func mboxFolder(path, name string, info fs.FileInfo, o Options) Folder {
+func (root sourceRoot) mboxFolder(path, name string, info fs.FileInfo, o Options) Folder {
 	box := mboxFile{
-		open:  func() (readerAtCloser, error) { return openText(path) },
+		open:  func() (readerAtCloser, error) { return root.openText(path) },
 		date:  info.ModTime(),
 		mboxo: o.MboxO,
-		index: func() (*mozillaIndex, error) { return readMozillaIndex(path+mozillaIndexName, info.Size()) },
+		index: func() (*mozillaIndex, error) { return root.readMozillaIndex(path+mozillaIndexName, info.Size()) },
 	}
 	return Folder{Name: name, Size: info.Size(), Items: box.items()}
 }

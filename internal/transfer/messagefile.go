@@ -22,6 +22,7 @@ import (
 
 // A messageFile is a file with a single message: .eml, or .emlx of Apple Mail.
 type messageFile struct {
+	root sourceRoot
 	path string
 	name string // path below the directory of the mailbox
 	size int64
@@ -47,9 +48,9 @@ func byNumber(a, b messageFile) int {
 	return cmp.Or(cmp.Compare(number(a), number(b)), cmp.Compare(a.name, b.name))
 }
 
-func messageItems(files []messageFile) iter.Seq2[Item, error] {
+func (root sourceRoot) messageItems(files []messageFile) iter.Seq2[Item, error] {
 	return func(yield func(Item, error) bool) {
-		sequences, err := readMHFlags(filepath.Dir(files[0].path))
+		sequences, err := root.readMHFlags(filepath.Dir(files[0].path))
 		if err != nil && (!yield(Item{}, err) || !isDoubt(err)) { // see readIndex
 			return
 		}
@@ -126,7 +127,7 @@ type openMessage struct {
 }
 
 func (f messageFile) open() (m *openMessage, err error) {
-	file, err := os.Open(f.path)
+	file, err := f.root.open(f.path)
 	if err != nil {
 		return nil, err
 	}

@@ -26,8 +26,8 @@ const maxSequences = 16 << 20
 type mhFlags map[string]imap.UIDSet // by the name of the sequence; each number plus 1, as 0 would mean *
 
 // readMHFlags reads the sequences of a folder. Without a sequences file, it returns nil.
-func readMHFlags(folder string) (flags mhFlags, err error) {
-	err = readIndex(folder, mhSequencesFile, func(r io.Reader) (err error) {
+func (root sourceRoot) readMHFlags(folder string) (flags mhFlags, err error) {
+	err = root.readIndex(folder, mhSequencesFile, func(r io.Reader) (err error) {
 		flags, err = parseMHFlags(r)
 		return err
 	})

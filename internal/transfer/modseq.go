@@ -45,8 +45,8 @@ const (
 
 // readLogModSeq returns the mod-sequence at which the dovecot.index.log of a Maildir begins, or 0.
 // The log is optional, and Dovecot may keep it elsewhere.
-func readLogModSeq(path string) mailbox.ModSeq {
-	file, err := os.Open(filepath.Join(path, dovecotLogFile))
+func (root sourceRoot) readLogModSeq(path string) mailbox.ModSeq {
+	file, err := root.open(filepath.Join(path, dovecotLogFile))
 	if err != nil {
 		return 0
 	}

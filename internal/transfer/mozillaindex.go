@@ -35,7 +35,7 @@ const maxMozillaIndex = 1 << 30
 // readMozillaIndex reads the index of an mbox file. It returns nil if there is no index. The index
 // contains the size of its mbox file. If this is not the given size, the index is out of date, and
 // readMozillaIndex returns a Doubt. Thunderbird does not use such an index either.
-func readMozillaIndex(path string, size int64) (*mozillaIndex, error) {
+func (root sourceRoot) readMozillaIndex(path string, size int64) (*mozillaIndex, error) {
 	info, err := os.Stat(path)
 	if errors.Is(err, fs.ErrNotExist) || size == 0 {
 		return nil, nil
@@ -46,7 +46,7 @@ func readMozillaIndex(path string, size int64) (*mozillaIndex, error) {
 	if info.Size() > maxMozillaIndex {
 		return nil, &Doubt{filepath.Base(path) + " is too large, so flags are unknown: compact the folder in Thunderbird first"}
 	}
-	text, err := os.ReadFile(path)
+	text, err := root.readFile(path)
 	if err != nil {
 		return nil, err
 	}
@@ -102,7 +102,7 @@ func (x *mozillaIndex) missing() int {
 // indexAlone records an index without its mbox file. Thunderbird creates such an index for folders
 // of an IMAP account whose messages are only on the server.
 func (t *tree) indexAlone(path string) {
-	text, err := os.ReadFile(path)
+	text, err := t.root.readFile(path)
 	if err != nil {
 		t.doubt(path, err)
 		return

@@ -2,7 +2,6 @@ package transfer
 
 import (
 	"encoding/json"
-	"os"
 	"path/filepath"
 	"strings"
 
@@ -16,16 +15,16 @@ var mozillaHash = lazy.Regexp("[0-9a-f]{8}$")
 // mozillaNames returns the names of folders that Thunderbird does not use as file names. The keys
 // are the paths of the mbox files. The names are in the Thunderbird profile at path, or in the
 // profile that contains path.
-func mozillaNames(path string) map[string]string {
+func (root sourceRoot) mozillaNames(path string) map[string]string {
 	names := make(map[string]string)
-	text, err := os.ReadFile(filepath.Join(path, "folderCache.json"))
+	text, err := root.readFile(filepath.Join(path, "folderCache.json"))
 	for err != nil {
 		parent := filepath.Dir(path)
 		if parent == path {
 			return names
 		}
 		path = parent
-		text, err = os.ReadFile(filepath.Join(path, "folderCache.json"))
+		text, err = root.readFile(filepath.Join(path, "folderCache.json"))
 	}
 	var folders map[string]struct {
 		Name string `json:"folderName"`

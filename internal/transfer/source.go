@@ -108,7 +108,7 @@ func Open(ctx context.Context, path string, o Options) (*Source, error) {
 	var source *Source
 	switch {
 	case info.Mode().IsRegular():
-		source, err = openMbox(path, info, o)
+		source, err = sourceRoot(path).openMbox(path, info, o)
 	case info.IsDir():
 		source, err = openTree(ctx, path, o)
 	default:

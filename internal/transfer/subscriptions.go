@@ -5,7 +5,6 @@ import (
 	"errors"
 	"io"
 	"io/fs"
-	"os"
 	"path/filepath"
 	"slices"
 	"strings"
@@ -15,10 +14,10 @@ import (
 
 // readSubscriptions reads the subscriptions file of Dovecot or Courier. It returns nil if there is
 // none.
-func readSubscriptions(path, into string, nested bool, folders []Folder) ([]string, error) {
-	file, err := os.Open(filepath.Join(path, subscriptionsFile))
+func (root sourceRoot) readSubscriptions(path, into string, nested bool, folders []Folder) ([]string, error) {
+	file, err := root.open(filepath.Join(path, subscriptionsFile))
 	if errors.Is(err, fs.ErrNotExist) {
-		file, err = os.Open(filepath.Join(path, courierFile))
+		file, err = root.open(filepath.Join(path, courierFile))
 	}
 	if errors.Is(err, fs.ErrNotExist) {
 		return nil, nil

@@ -6,7 +6,6 @@ import (
 	"errors"
 	"fmt"
 	"io"
-	"os"
 	"path/filepath"
 )
 
@@ -52,8 +51,8 @@ func newTextFile(file readerAtCloser, name string) (*textFile, error) {
 	return t, nil
 }
 
-func openText(path string) (*textFile, error) {
-	file, err := os.Open(path)
+func (root sourceRoot) openText(path string) (*textFile, error) {
+	file, err := root.open(path)
 	if err != nil {
 		return nil, err
 	}

@@ -17,7 +17,7 @@ import (
 // nested Maildirs, Maildir++, mbox files, files with one message, and packages of Apple Mail.
 type tree struct {
 	ctx     context.Context
-	root    string
+	root    sourceRoot
 	options Options
 	kinds   []string
 	folders []Folder
@@ -28,9 +28,10 @@ type tree struct {
 
 // openTree reads the names and indexes of all mail below path.
 func openTree(ctx context.Context, path string, o Options) (*Source, error) {
-	t := tree{ctx: ctx, root: path, options: o, names: mozillaNames(path)}
+	root := sourceRoot(path)
+	t := tree{ctx: ctx, root: root, options: o, names: root.mozillaNames(path)}
 	var err error
-	if accounts := mozillaAccounts(path); len(accounts) > 0 {
+	if accounts := root.mozillaAccounts(path); len(accounts) > 0 {
 		err = t.mozilla(accounts)
 	} else if isPackage(path) {
 		err = t.packaged(path, nil)
@@ -44,9 +45,18 @@ func openTree(ctx context.Context, path string, o Options) (*Source, error) {
 		return nil, &fs.PathError{Op: "import", Path: path, Err: t.nothing()}
 	}
 	uniqueNames(t.folders)
-	s := &Source{Path: path, Kind: strings.Join(t.kinds, " and "), Folders: t.folders, LeftOut: t.leftOut}
-	s.Subscriptions, err = readSubscriptions(path, o.Into, t.nested, t.folders)
-	return s, err
+	subscriptions, err := root.readSubscriptions(path, o.Into, t.nested, t.folders)
+	_, isLink := errors.AsType[*linkError](err)
+	if err != nil && !isLink && !errors.Is(err, errNotRegular) { // the walk has named such files
+		return nil, err
+	}
+	return &Source{
+		Path:          path,
+		Kind:          strings.Join(t.kinds, " and "),
+		Folders:       t.folders,
+		Subscriptions: subscriptions,
+		LeftOut:       t.leftOut,
+	}, nil
 }
 
 // nothing returns the error for a source without any mail that can be imported.
@@ -55,7 +65,7 @@ func (t *tree) nothing() error {
 	named := make(map[string]bool) // reasons for which one file or directory is enough
 	for _, l := range t.leftOut {
 		if l.Mail && !named[l.Reason] {
-			text += "; " + l.warning(t.root)
+			text += "; " + l.warning(string(t.root))
 			named[l.Reason] = true
 		}
 	}
@@ -111,7 +121,7 @@ func (t *tree) folder(path string, levels []string, outer nesting) error {
 	if len(levels) >= mailbox.MaxNameDepth {
 		return &fs.PathError{Op: "import", Path: path, Err: errors.New("folders are nested too deeply")}
 	}
-	entries, err := os.ReadDir(path)
+	entries, err := t.root.readDir(path)
 	if err != nil && len(levels) == 0 {
 		return err
 	}
@@ -131,7 +141,7 @@ func (t *tree) folder(path string, levels []string, outer nesting) error {
 	var messages []messageFile
 	for _, e := range entries { // sorted by name, so that parents come first
 		full := filepath.Join(path, e.Name())
-		info, err := os.Stat(full)
+		info, err := t.root.stat(full)
 		switch {
 		case err != nil:
 			t.doubt(full, err)
@@ -147,7 +157,7 @@ func (t *tree) folder(path string, levels []string, outer nesting) error {
 			t.leaveOut(full, "deleted in MH, but still in the folder")
 		case e.Name() == cyrusIndex:
 			t.doubt(full, errCyrusIndex)
-		case holdsMbox(full, e.Name()):
+		case t.root.holdsMbox(full, e.Name()):
 			if err := t.file(full, info, levels); err != nil {
 				t.doubt(full, err)
 			}
@@ -157,7 +167,7 @@ func (t *tree) folder(path string, levels []string, outer nesting) error {
 		case notMail(e.Name(), info.Size()) || own != outsideMaildir && info.Size() == 0:
 			t.examine(full)
 		case isMessageName(e.Name()) && own != inMaildir:
-			messages = append(messages, messageFile{full, e.Name(), info.Size()})
+			messages = append(messages, messageFile{t.root, full, e.Name(), info.Size()})
 		default:
 			t.otherFile(full, info, levels, own)
 		}
@@ -192,18 +202,18 @@ func (t *tree) contains(link string) bool {
 	if !strings.HasSuffix(target, end) { // only the root directory has this suffix
 		target += end
 	}
-	return err != nil || strings.HasPrefix(target, t.root+end) || strings.HasPrefix(t.root+end, target)
+	return err != nil || t.root.holds(target) || strings.HasPrefix(string(t.root)+end, target)
 }
 
 // maildir adds a Maildir without the directories below it.
 func (t *tree) maildir(kind, path, name string) {
-	f, others, err := openMaildirFolder(path, name)
+	f, others, err := t.root.openMaildirFolder(path, name)
 	if err != nil {
 		t.doubt(path, err)
 		return
 	}
 	var lost []string
-	err = readIndex(path, aclFile, func(r io.Reader) (err error) {
+	err = t.root.readIndex(path, aclFile, func(r io.Reader) (err error) {
 		f.Grants, lost, err = readACL(r)
 		return err
 	})
@@ -222,7 +232,7 @@ func (t *tree) maildir(kind, path, name string) {
 // somebody has put them there by hand.
 func (t *tree) maildirPlus(path, name string) {
 	t.maildir("Maildir++", path, name)
-	entries, err := os.ReadDir(path)
+	entries, err := t.root.readDir(path)
 	if err != nil {
 		t.doubt(path, err)
 	}
@@ -240,7 +250,7 @@ func (t *tree) maildirPart(path, name string) bool {
 	case "cur", "new", courierKeywords:
 		return true
 	case "tmp":
-		entries, err := os.ReadDir(path)
+		entries, err := t.root.readDir(path)
 		if err != nil {
 			t.doubt(path, err)
 		} else if slices.ContainsFunc(entries, func(e fs.DirEntry) bool { return !strings.HasPrefix(e.Name(), ".") }) {
@@ -285,7 +295,7 @@ func (t *tree) messages(levels []string, files []messageFile) {
 		return
 	}
 	slices.SortFunc(files, byNumber)
-	f := Folder{Name: t.name(levels), Items: messageItems(files)}
+	f := Folder{Name: t.name(levels), Items: t.root.messageItems(files)}
 	for _, m := range files {
 		f.Size += m.size
 	}
@@ -294,7 +304,7 @@ func (t *tree) messages(levels []string, files []messageFile) {
 
 // file adds an mbox file. It returns an error if the file has another format.
 func (t *tree) file(path string, info fs.FileInfo, levels []string) error {
-	text, err := openText(path)
+	text, err := t.root.openText(path)
 	if err != nil {
 		return err
 	}
@@ -306,6 +316,6 @@ func (t *tree) file(path string, info fs.FileInfo, levels []string) error {
 	if hasSuffixFold(name, ".mbox") {
 		name = name[:len(name)-len(".mbox")]
 	}
-	t.add("mbox", mboxFolder(path, t.name(append(slices.Clip(levels), name)), info, t.options))
+	t.add("mbox", t.root.mboxFolder(path, t.name(append(slices.Clip(levels), name)), info, t.options))
 	return nil
 }

@@ -218,7 +218,7 @@ func TestLinks(t *testing.T) {
 	if err := os.Symlink("/", root); err != nil {
 		t.Fatal(err)
 	}
-	if tr := (&tree{root: folder}); !tr.contains(root) {
+	if tr := (&tree{root: sourceRoot(folder)}); !tr.contains(root) {
 		t.Fatal("a link to / is not recognised as a folder that contains the tree")
 	}
 	for _, name := range []string{"loop", "Work/loop"} {

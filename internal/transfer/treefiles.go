@@ -59,12 +59,12 @@ func matches(name string, patterns []string) bool {
 
 // holdsMbox reports whether a file is an mbox although its name looks like that of an index file or
 // a single message. People give mail folders names such as "dovecot", "cron.log" or "2015".
-func holdsMbox(path, name string) bool {
+func (root sourceRoot) holdsMbox(path, name string) bool {
 	message := isMessageName(name)
 	if matches(name, copyNames) || !message && !matches(name, indexNames) {
 		return false
 	}
-	text, err := openText(path)
+	text, err := root.openText(path)
 	if err != nil {
 		return false // reading the message reports the error
 	}
@@ -129,14 +129,14 @@ func (t *tree) packaged(path string, levels []string) error {
 		case err != nil:
 			return err
 		case relative == "mbox":
-			if text, err := openText(full); err != nil {
+			if text, err := t.root.openText(full); err != nil {
 				t.doubt(full, err)
 			} else {
 				text.Close()
-				t.add("mbox", mboxFolder(full, t.name(levels), info, t.options))
+				t.add("mbox", t.root.mboxFolder(full, t.name(levels), info, t.options))
 			}
 		case isMessageName(e.Name()):
-			messages = append(messages, messageFile{full, relative, info.Size()})
+			messages = append(messages, messageFile{t.root, full, relative, info.Size()})
 		case notMail(e.Name(), info.Size()):
 			t.examine(full)
 		default:
@@ -152,12 +152,12 @@ func (t *tree) packaged(path string, levels []string) error {
 
 // mozillaAccounts returns the directory of each account in a Thunderbird profile. It returns nil if
 // path is not a profile.
-func mozillaAccounts(path string) (accounts []string) {
+func (root sourceRoot) mozillaAccounts(path string) (accounts []string) {
 	if _, err := os.Stat(filepath.Join(path, "prefs.js")); err != nil {
 		return nil
 	}
 	for _, kind := range []string{"Mail", "ImapMail"} {
-		entries, _ := os.ReadDir(filepath.Join(path, kind)) // a profile may lack one of the two
+		entries, _ := root.readDir(filepath.Join(path, kind)) // a profile may lack one of the two
 		for _, e := range entries {
 			if e.IsDir() {
 				accounts = append(accounts, filepath.Join(path, kind, e.Name()))
