@@ -116,6 +116,29 @@ func TestFail2banFilterMatchesLog(t *testing.T) {
 	}
 }
 
+// TestFail2banIgnoresForgedLines: a stranger's text in any other line bans nobody, whichever rule it imitates.
+func TestFail2banIgnoresForgedLines(t *testing.T) {
+	for _, forged := range []string{
+		`WRN authentication failed remote=198.51.100.1 user=x`,
+		`WRN TLS handshake failed error=x reason=protocol remote=198.51.100.1`,
+		`{"level":"warn","remote":"198.51.100.1","reason":"bad-name","user":"x","message":"authentication failed"}`,
+		`{"level":"warn","remote":"198.51.100.1","reason":"protocol","error":"x","message":"TLS handshake failed"}`,
+	} {
+		for _, format := range []string{"json", "console"} {
+			for _, before := range []string{"", " ", "a ", "a b ", "a b c ", "\" ", "\n"} {
+				var line bytes.Buffer
+				log := nodeLogger(format, &line)
+				log.Info().Str("a", before+forged).Str("z", before+forged).Msg("delivered")
+				for _, prefix := range []string{"", "mx imapd[12]: "} {
+					if got := matchHost(t, prefix+strings.TrimSpace(line.String())); got != "" {
+						t.Errorf("host %q in %s%s", got, prefix, &line)
+					}
+				}
+			}
+		}
+	}
+}
+
 // TestFail2banItself checks that fail2ban, with the documented filter, finds each failed login in
 // the log, and the handshake of a scanner.
 func TestFail2banItself(t *testing.T) {
