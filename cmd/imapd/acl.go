@@ -96,7 +96,7 @@ func (a *app) revokeRights(o admin.ChangeRights) error {
 	switch {
 	case left != "":
 		const format = `%s still has the rights %s, through a group or as an administrator: see "imapd acl list %s"`
-		a.warn(display.Printable(fmt.Sprintf(format, o.Who, left, o.User)))
+		a.warn(display.Printable(fmt.Sprintf(format, o.Who, left, display.ShellWord(o.User))))
 	case err == nil && slices.Equal(before, after):
 		a.warn(display.Printable(fmt.Sprintf("%s had no rights on this mailbox", o.Who)))
 	}

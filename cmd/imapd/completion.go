@@ -10,6 +10,7 @@ import (
 	"github.com/spf13/pflag"
 
 	"github.com/starling-mail/starling/internal/admin"
+	"github.com/starling-mail/starling/internal/base/display"
 )
 
 // completionTime is how long the shell waits for the server when it completes a name.
@@ -117,6 +118,8 @@ func (a *app) valuesOf(ctx context.Context, word, user, begun string) ([]string,
 		return nil, cobra.ShellCompDirectiveNoFileComp
 	}
 	list = slices.DeleteFunc(list, func(name string) bool { return !strings.HasPrefix(name, begun) })
+	// bash inserts the common beginning of several names without quotes, and evaluates it at the next Tab.
+	list = slices.DeleteFunc(list, func(name string) bool { return !display.IsInert(name) })
 	slices.Sort(list)
 	return slices.Compact(list), cobra.ShellCompDirectiveNoFileComp
 }

@@ -110,7 +110,7 @@ func openControl(ctx context.Context, c *config.Config, a *app) (*admin.Service,
 		if dialErr == nil {
 			return client.Service, nil
 		}
-		log, _ := serverlog.New(a.stderr, config.Server{LogFormat: "console", LogLevel: zerolog.LevelWarnValue})
+		log, _ := serverlog.New(unguarded(a.stderr), config.Server{LogFormat: "console", LogLevel: zerolog.LevelWarnValue})
 		if s, err := node.OpenAdmin(ctx, c, log); mailbox.KindOf(err) != mailbox.InUse {
 			return s, err
 		}

@@ -41,6 +41,8 @@ func main() {
 
 // run runs one command and returns its exit code.
 func run(args []string, stdin io.Reader, stdout, stderr io.Writer) int {
+	stdout = guarded(stdout)
+	stderr = guarded(stderr)
 	a := &app{stdin: stdin, stdout: stdout, stderr: stderr}
 	root := a.root()
 	// Registering completions visits all flags, and cobra keeps them until the process ends.

@@ -240,7 +240,8 @@ func migrationLines(r migration.Result, isNew func(warning string) bool) (lines 
 	switch {
 	case len(r.Late) == 0:
 	case r.To == placement.LocalName:
-		add(`fetch this mail with "imapd import %s --from URL --user-there %s", without --expunge`, r.User, r.FromUser)
+		add(`fetch this mail with "imapd import %s --from URL --user-there %s", without --expunge`,
+			display.ShellWord(r.User), display.ShellWord(r.FromUser))
 	default:
 		add(`fetch this mail with "doveadm import", never with the copier (docs/guides/migration.md)`)
 	}

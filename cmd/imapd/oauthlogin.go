@@ -91,7 +91,7 @@ func (a *app) loginToServer(ctx context.Context, name string, f *oauthLoginFlags
 	}
 	return a.printf("Signed in. Give each client of %s a password of its own:\n"+
 		"  imapd user app-password add %s --name Scanner\n",
-		user, user)
+		user, display.ShellWord(user))
 }
 
 // signInServer loads the configuration, and returns the server that takes grants. Advice has the
@@ -142,5 +142,5 @@ func (a *app) loginToFile(ctx context.Context, user string, f *oauthLoginFlags) 
 	}
 	return a.printf("Signed in. %s opens the mail of %s: keep it secret. To use it:\n"+
 		"  imapd watch --upstream %s --user %s --token-file %s\n",
-		f.tokenFile, user, server, user, f.tokenFile)
+		f.tokenFile, user, display.ShellWord(server), display.ShellWord(user), display.ShellWord(f.tokenFile))
 }

@@ -119,6 +119,22 @@ func shorten(s string, n int) string {
 // questions.
 func (a *app) hasTerminal() bool { return isTerminal(a.stdin) }
 
+// guarded returns an output through which no text can control a terminal. Files and pipes stay as they are.
+func guarded(output io.Writer) io.Writer {
+	if isTerminal(output) {
+		return &display.Terminal{Raw: output}
+	}
+	return output
+}
+
+// unguarded is the reverse of guarded, for writers of colors and progress bars. They must clean their own text.
+func unguarded(output io.Writer) io.Writer {
+	if terminal, ok := output.(*display.Terminal); ok {
+		return terminal.Raw
+	}
+	return output
+}
+
 func isTerminal(stream any) bool {
 	file, ok := stream.(*os.File)
 	return ok && term.IsTerminal(int(file.Fd()))

@@ -7,6 +7,7 @@ import (
 
 	"github.com/schollz/progressbar/v3"
 
+	"github.com/starling-mail/starling/internal/base/display"
 	"github.com/starling-mail/starling/internal/transfer"
 )
 
@@ -25,11 +26,11 @@ type progress struct {
 // newProgress returns a progress that counts items with this name, or bytes if the name is empty.
 func (a *app) newProgress(total int64, items string) *progress {
 	p := &progress{w: a.stderr, total: total, last: time.Now()}
-	if !isTerminal(a.stderr) {
+	if !isTerminal(unguarded(a.stderr)) {
 		return p
 	}
 	options := []progressbar.Option{
-		progressbar.OptionSetWriter(a.stderr),
+		progressbar.OptionSetWriter(unguarded(a.stderr)),
 		progressbar.OptionClearOnFinish(),
 		progressbar.OptionThrottle(100 * time.Millisecond),
 	}
@@ -55,6 +56,7 @@ func (p *progress) watcher() transfer.Watcher {
 
 func (p *progress) add(folder string, bytes int64) {
 	p.done += bytes
+	folder = display.Printable(folder)
 	if p.bar != nil {
 		p.bar.Describe(folder)
 		p.bar.Add64(bytes) // ignore errors of the terminal: the transfer must continue
@@ -70,7 +72,7 @@ func (p *progress) warn(text string) {
 	if p.bar != nil {
 		p.bar.Clear()
 	}
-	fmt.Fprintf(p.w, "imapd: %s\n", text)
+	fmt.Fprintf(p.w, "imapd: %s\n", display.Printable(text))
 }
 
 func (p *progress) finish() {

@@ -78,7 +78,7 @@ func (u *serviceUser) run(a *app, variables ...string) (int, error) {
 		return 0, err
 	}
 	cmd := exec.Command(program, os.Args[1:]...)
-	cmd.Stdin, cmd.Stdout, cmd.Stderr = a.stdin, a.stdout, a.stderr
+	cmd.Stdin, cmd.Stdout, cmd.Stderr = a.stdin, unguarded(a.stdout), unguarded(a.stderr)
 	cmd.Env = append(os.Environ(), variables...)
 	cmd.SysProcAttr = &syscall.SysProcAttr{Credential: &syscall.Credential{Uid: uint32(u.uid), Gid: uint32(u.gid), Groups: u.groups}}
 	err = cmd.Run()

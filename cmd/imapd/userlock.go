@@ -6,6 +6,7 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/starling-mail/starling/internal/admin"
+	"github.com/starling-mail/starling/internal/base/display"
 )
 
 func (a *app) userLock() *cobra.Command {
@@ -77,7 +78,7 @@ func (a *app) warnOfRoute(user string) {
 			"see docs/guides/users.md#end-a-users-access")
 	}
 	if a.sieveScripts() != nil {
-		a.warn(fmt.Sprintf(`POP3 and ManageSieve sessions at Dovecot stay open: run "doveadm kick %s"`, user))
+		a.warn(fmt.Sprintf(`POP3 and ManageSieve sessions at Dovecot stay open: run "doveadm kick %s"`, display.ShellWord(user)))
 	}
 }
 

@@ -268,7 +268,7 @@ func (a *app) tellLoggedOut(user string) error {
 		}
 	}
 	if ended.Grants > 0 {
-		fmt.Fprintf(a.stderr, "others still have rights on mailboxes of %s: see \"imapd acl list %s\"\n", user, user)
+		fmt.Fprintf(a.stderr, "others still have rights on mailboxes of %s: see \"imapd acl list %s\"\n", user, display.ShellWord(user))
 	}
 	return nil
 }

@@ -96,7 +96,7 @@ func (r *run) targetInUse(messages int) error {
 	earlier, _ := r.readRecord() // a damaged file tells nothing
 	if earlier != nil && earlier.Target == r.plan.Target.Name {
 		const format = `the user has been switched there before: if the latest mail is there, run "imapd upstream move %s %s --yes"; otherwise `
-		text += fmt.Sprintf(format, r.plan.User, earlier.Target)
+		text += fmt.Sprintf(format, display.ShellWord(r.plan.User), display.ShellWord(earlier.Target))
 	}
 	return errors.New(text + "save them unless nobody needs them, remove the account there, and create it again")
 }

@@ -15,6 +15,7 @@ import (
 
 	"github.com/starling-mail/starling/internal/admin/migrationplan"
 	"github.com/starling-mail/starling/internal/base/atomicfile"
+	"github.com/starling-mail/starling/internal/base/display"
 	"github.com/starling-mail/starling/internal/base/filelock"
 	"github.com/starling-mail/starling/internal/proxy/placement"
 	"github.com/starling-mail/starling/internal/transfer/imapimport"
@@ -129,7 +130,7 @@ func (r *run) findLateMail(ctx context.Context) error {
 	if rec.TargetInbox != 0 && rec.TargetInbox != target.inboxValidity() {
 		return fmt.Errorf("the account at the target has another UIDVALIDITY than at the switch, so it may have been replaced, and lack "+
 			`the mail: restore it, or run "imapd upstream move %s %s --yes" and migrate the user again`,
-			r.plan.User, cmp.Or(rec.Source.Upstream, placement.LocalName))
+			display.ShellWord(r.plan.User), display.ShellWord(cmp.Or(rec.Source.Upstream, placement.LocalName)))
 	}
 	r.result.Late = rec.lateMail(source, target)
 	if len(r.result.Late) > 0 {

@@ -6,6 +6,7 @@ import (
 	"slices"
 
 	"github.com/starling-mail/starling/internal/admin/migrationplan"
+	"github.com/starling-mail/starling/internal/base/display"
 	"github.com/starling-mail/starling/internal/config"
 	"github.com/starling-mail/starling/internal/migration/coordinator"
 	"github.com/starling-mail/starling/internal/proxy/placement"
@@ -20,7 +21,7 @@ func (n *storeStage) explainMissing(ctx context.Context, name string, record pla
 		return "the user was migrated to the built-in store, which was restored from an earlier backup", nil
 	}
 	missing := fmt.Sprintf("a migration has placed %s in the built-in store, where the user does not exist", name)
-	remedy := fmt.Sprintf(`restore the user, or drop the record with "imapd upstream move %s --back --yes"`, name)
+	remedy := fmt.Sprintf(`restore the user, or drop the record with "imapd upstream move %s --back --yes"`, display.ShellWord(name))
 
 	forms, _ := n.names.Recipients(name) // an invalid name has none
 	if n.proxy.MayReachBackend(forms) {

@@ -66,7 +66,7 @@ func (v *request) restoreDetails() (string, error) {
 	}
 	if owner, err := v.findUser(v.r, removed.Name); err == nil {
 		return "", refuse(mailbox.AlreadyExists, "the name "+removed.Name+" is taken by the present user "+owner.Name+": free it first, or run "+
-			"“imapd user restore "+removed.Name+" --id "+removed.ID+" --as NAME”")
+			"“imapd user restore "+display.ShellWord(removed.Name)+" --id "+removed.ID+" --as NAME”")
 	}
 	taken := slices.DeleteFunc(slices.Clone(removed.Aliases), func(alias string) bool {
 		_, err := v.findUser(v.r, alias)

@@ -30,14 +30,18 @@ func Noun[N int | int64 | uint64](n N, noun string) string {
 // The text may come from a server or a user, and a terminal would obey them.
 func Printable(s string) string {
 	return strings.Map(func(r rune) rune {
-		if ' ' <= r && r <= '~' { // most text needs no tables
-			return r
-		}
-		if unicode.In(r, unicode.Cc, unicode.Bidi_Control, unicode.Zl, unicode.Zp) {
+		if isControl(r) {
 			return '?'
 		}
 		return r
 	}, s)
+}
+
+func isControl(r rune) bool {
+	if ' ' <= r && r <= '~' { // most text needs no tables
+		return false
+	}
+	return unicode.In(r, unicode.Cc, unicode.Bidi_Control, unicode.Zl, unicode.Zp)
 }
 
 // Enumerate returns a text such as "n1, n2 and n3".

@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"strings"
 
+	"github.com/starling-mail/starling/internal/base/display"
 	"github.com/starling-mail/starling/internal/base/lazy"
 	"github.com/starling-mail/starling/mailbox"
 )
@@ -52,6 +53,6 @@ func placeholderStatus(name string) Status {
 	const remedy = `Run "imapd oauth remove %s". Its user is unknown, and is told at the next login to sign in again.`
 	st := Status{User: name}
 	st.setFailure(&Failure{State: Missing, User: name, Detail: damagedDetail})
-	st.Remedy = fmt.Sprintf(remedy, name)
+	st.Remedy = fmt.Sprintf(remedy, display.ShellWord(name))
 	return st
 }

@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"github.com/starling-mail/starling/internal/base/backoff"
+	"github.com/starling-mail/starling/internal/base/display"
 	"github.com/starling-mail/starling/mailbox"
 )
 
@@ -80,7 +81,7 @@ func (s State) describe() string {
 func (f *Failure) Remedy() string {
 	switch f.State {
 	case Missing, Revoked, Expired:
-		signIn := fmt.Sprintf("Run \"imapd oauth login %s\".", cmp.Or(f.User, "USER"))
+		signIn := fmt.Sprintf("Run \"imapd oauth login %s\".", display.ShellWord(cmp.Or(f.User, "USER")))
 		if f.Hint == "" {
 			return signIn
 		}
@@ -104,7 +105,7 @@ func (f *Failure) forClient() *mailbox.Error {
 	switch f.State {
 	case Missing, Revoked, Expired:
 		e.Text = fmt.Sprintf("%s: an administrator must sign in with \"imapd oauth login %s\"; your password stays the same",
-			f.State.describe(), f.User)
+			f.State.describe(), display.ShellWord(f.User))
 	case ClientRefused:
 		e.Text = f.State.describe() + `: an administrator must check its credentials, see "imapd oauth list"`
 	case ServerRefused:

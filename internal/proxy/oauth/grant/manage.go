@@ -10,6 +10,7 @@ import (
 	"slices"
 	"time"
 
+	"github.com/starling-mail/starling/internal/base/display"
 	"github.com/starling-mail/starling/internal/config"
 	"github.com/starling-mail/starling/internal/proxy/oauth/oauthprovider"
 	"github.com/starling-mail/starling/mailbox"
@@ -155,7 +156,7 @@ func (s *Service) Delegate(ctx context.Context, user, delegate string) error {
 		return refuse(mailbox.Cannot, "%s is a shared mailbox itself: name a person, such as its delegate %s", delegate, r.Delegate)
 	}
 	if unfit(r, u, delegate) != nil {
-		return refuse(mailbox.NonExistent, `the delegate has not signed in: run "imapd oauth login %s" first`, delegate)
+		return refuse(mailbox.NonExistent, `the delegate has not signed in: run "imapd oauth login %s" first`, display.ShellWord(delegate))
 	}
 	own, err := s.read(ctx, user)
 	if err != nil {

@@ -11,6 +11,7 @@ import (
 
 	"github.com/rs/zerolog"
 
+	"github.com/starling-mail/starling/internal/base/display"
 	"github.com/starling-mail/starling/internal/config"
 	"github.com/starling-mail/starling/internal/mailstore"
 	"github.com/starling-mail/starling/internal/proxy/imapclient"
@@ -123,7 +124,7 @@ func (s *Service) keys() (keyring, error) {
 
 // newKeyCommand returns the command that creates a key file.
 func newKeyCommand(path string) string {
-	return fmt.Sprintf("(umask 077; imapd cluster keys new > %s) as the server's user", path)
+	return fmt.Sprintf("(umask 077; imapd cluster keys new > %s) as the server's user", display.ShellWord(path))
 }
 
 // Check returns the faults of the files that backends with login = "oauth" need.

@@ -17,6 +17,7 @@ import (
 	"golang.org/x/oauth2/clientcredentials"
 	"golang.org/x/oauth2/jwt"
 
+	"github.com/starling-mail/starling/internal/base/display"
 	"github.com/starling-mail/starling/internal/base/lazy"
 	"github.com/starling-mail/starling/internal/base/textfile"
 	"github.com/starling-mail/starling/internal/proxy/imapclient"
@@ -156,7 +157,7 @@ func (f *File) Token(ctx context.Context, user string) (string, error) {
 	fromSignIn := f.credentials.User != ""
 	if refused && refusal.Code == "invalid_grant" && fromSignIn {
 		const signIn = ` Run "imapd oauth login %s --token-file %s" with the flags of the first sign-in.`
-		remedy += fmt.Sprintf(signIn, f.credentials.User, f.path)
+		remedy += fmt.Sprintf(signIn, display.ShellWord(f.credentials.User), display.ShellWord(f.path))
 	}
 	redirected := refused && refusal.Status >= http.StatusMultipleChoices && refusal.Status < http.StatusBadRequest
 	if redirected {
