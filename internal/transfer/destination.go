@@ -49,6 +49,9 @@ func (im *importer) mayBeCopy(b mailstore.Info, f Folder) bool {
 	if im.source.into != "" || b.ID.IsZero() || b.Counts.UIDNext <= 1 {
 		return false
 	}
+	if len(b.SpecialUse) == 0 { // its user has renamed it, perhaps into the trash
+		return false
+	}
 	hasOtherOriginal := slices.ContainsFunc(im.source.Folders, func(other Folder) bool {
 		return other.Name != f.Name && other.UIDValidity == b.UIDValidity
 	})

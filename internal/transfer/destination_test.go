@@ -39,6 +39,19 @@ func TestFilesAfterImportFromServer(t *testing.T) {
 	}
 }
 
+// TestRenamedMailboxGetsNoMail: clients delete a mailbox by moving it into the trash.
+func TestRenamedMailboxGetsNoMail(t *testing.T) {
+	s := newMemStore(t, "Trash/Work")
+	renamed := s.named("Trash/Work")
+	renamed.UIDValidity = 7
+	renamed.add(1, "Subject: a\r\n\r\n", someDay)
+	files := map[string]string{".Work/cur/1.a:2,": "Subject: a\n\n", ".Work/cur/2.b:2,": "Subject: b\n\n", ".Work/" + uidListFile: "3 V7 N1\n"}
+	importWith(t, s, openFiles(t, files, Options{}), t.TempDir(), false, Watcher{})
+	if got := renamed.bodies(); len(got) != 1 {
+		t.Errorf("Trash/Work has %q", got)
+	}
+}
+
 func TestAgainImportsOnlyMissingMessages(t *testing.T) {
 	const a, b = mboxLine1 + emlText + "a\n\nx\n\n", mboxLine1 + emlText + "b\n\nx\n\n"
 	for _, files := range []map[string]string{
