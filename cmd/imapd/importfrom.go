@@ -104,6 +104,9 @@ func (f *importFrom) args(cmd *cobra.Command, args []string) error {
 		if _, err := path.Match(p, ""); err != nil {
 			return fmt.Errorf("--exclude %q: %w", p, err)
 		}
+		if strings.ContainsAny(p, "\r\n") { // it would exclude nothing
+			return fmt.Errorf("--exclude %q has a line break", p)
+		}
 	}
 	one := f.userList == ""
 	switch {

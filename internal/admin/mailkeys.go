@@ -10,7 +10,7 @@ import (
 )
 
 // EmptyKeyRefusal explains why work that changes mail is refused if HasEmptyKey.
-const EmptyKeyRefusal = "a search text is empty or a number is 0, which can match every message; write ALL if you mean that"
+const EmptyKeyRefusal = "a search text is empty or a number is 0, which can match every message; leave this key out, or write ALL"
 
 // HasEmptyKey reports whether search keys have a blank text or a zero that can match every message,
 // as after an unset variable of a script. It returns false for invalid keys, which the search itself
