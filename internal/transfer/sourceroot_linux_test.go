@@ -56,7 +56,7 @@ func (h home) link(name, target string, owner int) {
 	h.must(os.Lchown(h.join(name), owner, owner))
 }
 
-func TestLinks(t *testing.T) {
+func TestLinkOwners(t *testing.T) {
 	h := newHome(t)
 	h.link("ann/own", "../archive/cur/1", annUID)
 	h.link("ann/owndir", h.join("archive"), annUID)
