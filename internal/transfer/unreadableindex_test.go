@@ -22,9 +22,9 @@ func TestUnreadableFileOfFlags(t *testing.T) {
 		for path, content := range folder {
 			files["faulty/"+path] = content
 		}
-		files["faulty/"+name+"/x"] = "" // a directory can be opened, but not read
+		files["faulty/"+name+"/x"] = "" // it is a directory
 		messages, report, warnings := imported(t, files, Options{})
-		if len(messages) != 1 || report.Complete() || !strings.Contains(strings.Join(warnings, "\n"), "is a directory") {
+		if len(messages) != 1 || report.Complete() || !strings.Contains(strings.Join(warnings, "\n"), errNotRegular.Error()) {
 			t.Errorf("%s: got the messages %q and the warnings %q", name, messages, warnings)
 		}
 	}
