@@ -123,7 +123,7 @@ func (r *mailRun) user(ctx context.Context, u mailbox.User) {
 		r.found.Store(true)
 		if r.Do == MailRestore {
 			to = destination{account: u.Account, name: cmp.Or(mailbox.CanonicalName(r.To), box.Name), create: true}
-			to.isNamesake = r.To == "" && !box.Deleted.IsZero()
+			to.isNamesake = r.To == "" && (!box.Deleted.IsZero() || box.IsReplaced())
 		}
 		err := r.mailbox(ctx, u.Name, box, &to)
 		if err != nil && ctx.Err() == nil && mailbox.KindOf(err) != mailbox.NonExistent { // otherwise the mailbox was deleted meanwhile

@@ -37,6 +37,10 @@ type Info struct {
 	Number, Successor int64
 }
 
+// IsReplaced reports whether the messages of a kept mailbox come from one whose name another mailbox has
+// taken. They may have been expunged before it was deleted.
+func (i Info) IsReplaced() bool { return i.Successor != 0 && i.Successor != i.Number }
+
 // Mailboxes are the methods for whole mailboxes. All names are canonical (mailbox.CanonicalName)
 // and valid. A mailbox can exist without its parent.
 type Mailboxes interface {

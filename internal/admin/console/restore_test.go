@@ -117,6 +117,37 @@ func TestRestoreIntoSharedNamesake(t *testing.T) {
 	}
 }
 
+// TestRestoreOfEmptiedNamesake: nor does mail that was expunged before its folder was deleted.
+func TestRestoreOfEmptiedNamesake(t *testing.T) {
+	s, _ := newKeepingSite(t)
+	must := func(err error) {
+		t.Helper()
+		if err != nil {
+			t.Fatal(err)
+		}
+	}
+	s.deliver(t, ada, "Subject: private\n\nText.\n")
+	s.work(t, admin.MailWork{Do: admin.MailMove, Mailbox: "INBOX", Keys: "ALL", To: "Team", Create: true})
+	s.work(t, admin.MailWork{Do: admin.MailExpunge, Mailbox: "Team", Keys: "ALL"})
+	u, err := s.store.User(t.Context(), ada)
+	must(err)
+	must(s.store.Delete(t.Context(), u.Account, "Team"))
+	s.deliver(t, ada, "Subject: public\n\nText.\n")
+	s.work(t, admin.MailWork{Do: admin.MailMove, Mailbox: "INBOX", Keys: "ALL", To: "Team", Create: true})
+	team, err := s.store.Lookup(t.Context(), u.Account, "Team")
+	must(err)
+	anyone := mailbox.Grantee{Group: mailbox.Anyone}
+	must(s.store.ChangeRights(t.Context(), mailbox.RightsChange{Mailbox: team.ID, Owner: u.Account, To: anyone, Add: mailbox.RightRead}))
+
+	refused := false
+	work := admin.MailWork{Do: admin.MailRestore, User: ada, Keys: "ALL"}
+	must(s.o.Mail.WorkOnMail(t.Context(), work, func(x admin.MailReport) { refused = refused || x.NameShared }))
+	team, err = s.store.Lookup(t.Context(), u.Account, "Team")
+	if err != nil || team.Counts.Messages != 1 || !refused {
+		t.Errorf("%d messages, refused: %v, %v", team.Counts.Messages, refused, err)
+	}
+}
+
 // TestFolderDeletedTwice: each deletion keeps its own subfolders, whichever the client has deleted first.
 func TestFolderDeletedTwice(t *testing.T) {
 	for name, seconds := range map[string][4]int64{ // of the deletions of Tax, Tax, Tax/2025 and Tax/2026

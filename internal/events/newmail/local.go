@@ -81,8 +81,7 @@ func (l local) keptSources(ctx context.Context, e mailbox.Event, name string) ([
 		return list, err
 	}
 	list = slices.DeleteFunc(list, func(kept mailstore.Info) bool {
-		replaced := kept.Successor != 0 && kept.Successor != kept.Number
-		return kept.Name != name || !kept.Deleted.IsZero() || replaced
+		return kept.Name != name || !kept.Deleted.IsZero() || kept.IsReplaced()
 	})
 	if len(list) == 0 {
 		return nil, nil
