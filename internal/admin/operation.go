@@ -132,18 +132,21 @@ func streams[O Report[Item], Item any](route, command string, flushEach bool) ha
 		w.Header().Set("Content-Type", "application/jsonl")
 		out := json.NewEncoder(w)
 		response := http.NewResponseController(w)
-		ctx, stop := context.WithCancelCause(r.Context())
-		defer stop(nil)
+		ctx, stop := context.WithCancel(r.Context())
+		defer stop()
+		var unsent error // the client has gone, or an item cannot be encoded
 		err := o.each(ctx, s, func(item Item) {
 			err := out.Encode(line[Item]{Item: &item})
 			if err == nil && flushEach {
 				err = response.Flush()
 			}
 			if err != nil {
-				stop(err) // the client has gone, or the item cannot be encoded
+				unsent = cmp.Or(unsent, err)
+				stop()
 			}
 		})
-		err = cmp.Or(context.Cause(ctx), err)                      // each may have ended without noticing the failure
+		// each may have ended without noticing the failure.
+		err = cmp.Or(unsent, err)
 		out.Encode(line[Item]{Done: err == nil, Err: bodyOf(err)}) // fails only if the client has gone
 		response.Flush()
 	}

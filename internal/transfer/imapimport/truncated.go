@@ -21,8 +21,8 @@ import (
 // to 45 % slower, so only those with an unusual end are checked.
 
 var (
-	errTruncated = errors.New(`the server sends only a part of it, because the size in its file's name is too small: ` +
-		`remove ",W=" and the number from that name`)
+	errTruncated = errors.New(`the server sends only a part of it, because it has recorded too small a size: ` +
+		`rename its file, so that the part before ":2," differs and has no ",W=" with a number`)
 	errVanished = errors.New("the server has ended the connection and no longer has this UID, " +
 		"as after it has repaired the message: run the command again")
 )
