@@ -9,6 +9,8 @@ import (
 	"path/filepath"
 	"slices"
 	"strings"
+
+	"github.com/starling-mail/starling/internal/base/display"
 )
 
 // A sourceRoot is Source.Path. An import reads all its files through it.
@@ -22,8 +24,8 @@ type sourceRoot string
 type linkError struct{ link, target string }
 
 func (e *linkError) Error() string {
-	const format = `the link %q leads to %q, which belongs to somebody else: remove it, or allow it with "chown -h root"`
-	return fmt.Sprintf(format, e.link, e.target)
+	const format = "a link leads to %q, which belongs to somebody else: remove it, or allow it with: chown -h root %s"
+	return fmt.Sprintf(format, e.target, display.ShellWord(e.link))
 }
 
 var errNotRegular = errors.New("not a regular file")

@@ -32,7 +32,7 @@ func (root sourceRoot) openAny(path string) (*os.File, error) {
 		return nil, err
 	}
 	defer target.handle.Close()
-	if !target.info.IsDir() && !target.info.Mode().IsRegular() { // opening a device can have effects
+	if target.isSpecial() {
 		return nil, &fs.PathError{Op: "open", Path: path, Err: errNotRegular}
 	}
 	file, err := os.OpenFile(path, readFlags, 0)
@@ -66,6 +66,9 @@ type pinnedFile struct {
 }
 
 func (f pinnedFile) owner() uint32 { return f.info.Sys().(*syscall.Stat_t).Uid }
+
+// isSpecial reports whether f is a device, a pipe or a socket. These are never opened for reading.
+func (f pinnedFile) isSpecial() bool { return !f.info.IsDir() && !f.info.Mode().IsRegular() }
 
 // pin opens one entry of a directory, without following it. path is its whole name.
 func pin(directory int, name, path string) (pinnedFile, error) {
@@ -151,7 +154,8 @@ func (w *pathWalk) follow(link pinnedFile) (pinnedFile, error) {
 	if err != nil {
 		return pinnedFile{}, err
 	}
-	if w.root.holds(target.handle.Name()) || link.owner() == 0 || link.owner() == target.owner() {
+	mayRead := w.root.holds(target.handle.Name()) || link.owner() == 0 || link.owner() == target.owner()
+	if mayRead || target.isSpecial() {
 		return target, nil
 	}
 	target.handle.Close()

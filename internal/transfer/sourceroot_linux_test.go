@@ -117,6 +117,7 @@ func TestSpecialFiles(t *testing.T) {
 	h.must(syscall.Mkfifo(h.join("ann/cur/3"), 0o600))
 	h.must(syscall.Mkfifo(h.join("ann/"+dovecotLogFile), 0o600))
 	h.link("ann/"+subscriptionsFile, "../secret", annUID)
+	h.link("ann/.history", os.DevNull, annUID)
 	h.link("ann/.Notes", "../bob", annUID)
 	source, err := Open(t.Context(), h.join("ann"), Options{})
 	h.must(err)
