@@ -65,8 +65,8 @@ const (
 	// literalMinus is the longest literal allowed by LITERAL- (RFC 7888 §5), in octets.
 	literalMinus = 4096
 	// maxPlainLine is the longest line that no server is expected to refuse for its length, in octets.
-	// RFC 7162 §4 asks servers to accept 8,192.
-	maxPlainLine = 4096
+	// RFC 7162 §4 asks servers to accept 8,192, but operators can lower Dovecot's limit.
+	maxPlainLine = 1000
 )
 
 // WaitsForLiteral reports whether APPEND sends m only after the server's permission, even in a short line.
