@@ -332,7 +332,7 @@ func (r demoRunner) start(ctx context.Context, folder string) (_ *demo, err erro
 
 // startServer creates one node. store is nil unless it shares the embedded store with others.
 func (r demoRunner) startServer(ctx context.Context, c *config.Config, store *node.SharedStore) (*demoServer, error) {
-	log, level := serverlog.New(r.stderr, c.Server)
+	log, level := serverlog.New(unguarded(r.stderr), c.Server)
 	s, err := node.Start(ctx, c, node.Options{Log: log, Shared: store})
 	inUse := errors.Is(err, node.ErrAddressInUse) || errors.Is(err, syscall.EADDRINUSE)
 	if inUse && !r.options.anyPort {

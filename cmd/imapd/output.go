@@ -127,7 +127,7 @@ func guarded(output io.Writer) io.Writer {
 	return output
 }
 
-// unguarded is the reverse of guarded, for writers of colors and progress bars. They must clean their own text.
+// unguarded is the reverse of guarded, for colors, progress bars and other programs. They must clean their own text.
 func unguarded(output io.Writer) io.Writer {
 	if terminal, ok := output.(*display.Terminal); ok {
 		return terminal.Raw

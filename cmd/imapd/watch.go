@@ -159,7 +159,7 @@ func (w watchRunner) run(ctx context.Context) error {
 
 	signalled, stop := signal.NotifyContext(ctx, watchSignals()...)
 	defer stop()
-	ctx, stopWatchingReader := untilReaderLeaves(signalled, w.stdout)
+	ctx, stopWatchingReader := untilReaderLeaves(signalled, unguarded(w.stdout))
 	defer stopWatchingReader()
 	if w.flags.timeout > 0 {
 		var cancel context.CancelFunc

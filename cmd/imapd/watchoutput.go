@@ -98,7 +98,7 @@ func writeUnlessDone(ctx context.Context, w io.Writer, b []byte) error {
 func (o *watchOutput) execUntilSuccess(ctx context.Context, m newmail.Mail, event []byte) error {
 	for failures := 1; ; failures++ {
 		cmd := shellCommand(ctx, o.flags.exec)
-		cmd.Stdin, cmd.Stdout, cmd.Stderr = bytes.NewReader(event), o.stdout, o.stderr
+		cmd.Stdin, cmd.Stdout, cmd.Stderr = bytes.NewReader(event), unguarded(o.stdout), unguarded(o.stderr)
 		cmd.WaitDelay = execGrace
 		err := cmd.Run()
 		if err != nil && ctx.Err() != nil && cmd.Process != nil {
