@@ -82,13 +82,15 @@ func (s *Service) checkRemoval(ctx context.Context, name string) error {
 	case u.Name != name || u.MayLogIn():
 		return nil
 	}
-	note := PasswordState{User: u.Name, SourcePassword: s.sourcePassword(ctx, u.Name)}.NewAccountNote()
-	if note == "" {
-		return nil
+	for _, loginName := range append([]string{u.Name}, u.Aliases...) { // an alias may be a former name
+		note := PasswordState{User: loginName, SourcePassword: s.sourcePassword(ctx, loginName)}.NewAccountNote()
+		if note != "" {
+			text := "the user is locked or disabled, but " + note +
+				`: remove the user from the source first, or use "imapd user remove --override-source"`
+			return &mailbox.Error{Kind: mailbox.Cannot, Op: "remove user", Text: text}
+		}
 	}
-	text := "the user is locked or disabled, but " + note +
-		`: remove the user from the source first, or use "imapd user remove --override-source"`
-	return &mailbox.Error{Kind: mailbox.Cannot, Op: "remove user", Text: text}
+	return nil
 }
 
 // SourceNote returns a sentence on the login source that has the user, or may have. It is empty if
