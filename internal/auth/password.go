@@ -50,6 +50,9 @@ func (a *Authenticator) cachedLogin(r request) (u mailbox.User, generation uint6
 // with an administrator's login, so that no IMAP session confirms the user's own.
 func (a *Authenticator) needsCurrentUser(r request) bool {
 	mayActForOther := r.Identity != "" && r.Identity != r.User
+	if r.Protocol == ProtocolSMTP { // it opens no mail, and goes on through a short outage of the store
+		return mayActForOther
+	}
 	return mayActForOther || r.Protocol == ProtocolPOP3 || r.Protocol == ProtocolSieve || a.mayBeFilterServer(r)
 }
 
