@@ -11,9 +11,10 @@ import (
 	"github.com/dustin/go-humanize/english"
 )
 
-// Fill writes a template with its values. The templates are part of the program.
+// Fill writes a template with its values. The templates are part of the program. Their function
+// shell is ShellWord.
 func Fill(w io.Writer, text string, values any) error {
-	return template.Must(template.New("").Parse(text)).Execute(w, values)
+	return template.Must(template.New("").Funcs(template.FuncMap{"shell": ShellWord}).Parse(text)).Execute(w, values)
 }
 
 // Count returns a number with its noun, such as "1 node", "2 nodes" or "2 mailboxes".
