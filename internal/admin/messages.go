@@ -159,7 +159,7 @@ type appendPart struct {
 	Saved    time.Time     `json:"saved,omitzero"`
 }
 
-// forJSON returns the same instant in a form that RFC 3339 allows. IMAP and mail headers also have
+// forJSON returns the same instant in a form that package json can write. IMAP and mail headers also have
 // zones such as +2400. An instant outside of the years 0 to 9999 becomes the nearest one within.
 func forJSON(t time.Time) time.Time {
 	_, offset := t.Zone()
