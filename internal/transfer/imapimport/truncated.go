@@ -131,7 +131,7 @@ func (d *download) askSizes(ctx context.Context, fetches []imapclient.Fetch) (si
 	return sizes, attempts > 1, err
 }
 
-// fetchSizes returns the total size of each message's sections. A refused request is no error.
+// fetchSizes returns the total size of each message's sections. A refusal is an error only if it is temporary.
 func fetchSizes(ctx context.Context, c *imapclient.Conn, fetches []imapclient.Fetch) (map[imap.UID]byteCount, error) {
 	sizes := make(map[imap.UID]byteCount, len(fetches))
 	m, _ := c.FetchAll(ctx, fetches)
@@ -151,7 +151,8 @@ func fetchSizes(ctx context.Context, c *imapclient.Conn, fetches []imapclient.Fe
 			sizes[uid] = count
 		}
 	}
-	if err := m.Close(); err != nil && lost(err) {
+	err := m.Close()
+	if err != nil && (lost(err) || imapclient.CodeOf(err) == imap.ResponseCodeUnavailable) {
 		return nil, err
 	}
 	return sizes, c.Err()

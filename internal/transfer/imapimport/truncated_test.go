@@ -71,6 +71,25 @@ func TestTruncatedInLaterBatchStopsExactImport(t *testing.T) {
 	})
 }
 
+func TestCheckIsRepeatedAfterTemporaryRefusal(t *testing.T) {
+	server := newDovecot([]string{letterOf("a") + "cut"}, map[int]string{1: letterOf("a") + "cut here\r\n"})
+	answer := server.override
+	refused := false
+	server.override = func(command string) string {
+		if strings.Contains(command, "[TEXT]") && !refused {
+			refused = true
+			return "$ NO [UNAVAILABLE] Try again\r\n"
+		}
+		return answer(command)
+	}
+	bring(t, server, func(n *localAccount) {
+		if result, err := n.sync(); err != nil || result.Complete() {
+			t.Errorf("got %+v, %v", result, err)
+		}
+		n.has()
+	})
+}
+
 func TestOddMessagesAreNotTruncated(t *testing.T) {
 	sent := []string{"Subject: a\r\n", "Subject: b\r\n\r\n", "Subject: c\r\n\r\nno end", "Subject: d\r\n\r\n1\n2\n3"}
 	bring(t, newDovecot(sent, map[int]string{4: "Subject: d\r\n\r\n1\r\n2\r\n3"}), func(n *localAccount) {
