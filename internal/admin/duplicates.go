@@ -2,20 +2,20 @@ package admin
 
 import (
 	"context"
-	"maps"
-	"slices"
 
 	"github.com/emersion/go-imap/v2"
 
-	"github.com/starling-mail/starling/internal/format/uidset"
 	"github.com/starling-mail/starling/internal/mailstore"
 	"github.com/starling-mail/starling/mailbox"
 )
 
+// An emailID is the same for identical messages (RFC 8474).
+type emailID = [16]byte
+
 // missingIn returns the kept messages that a destination lacks. Of several with one EMAILID it returns
 // the last, which has the latest flags. It does not create the destination.
-func (k keptMail) missingIn(ctx context.Context, to *destination, kept mailbox.ID, uids imap.UIDSet) (imap.UIDSet, error) {
-	byEmailID := make(map[[16]byte]imap.UID)
+func (k keptMail) missingIn(ctx context.Context, to *destination, kept mailbox.ID, uids imap.UIDSet) (map[emailID]imap.UID, error) {
+	byEmailID := make(map[emailID]imap.UID)
 	for row, err := range rowsOf(ctx, k, kept, uids, mailstore.FieldIDs) {
 		if err != nil {
 			return nil, err
@@ -41,10 +41,5 @@ func (k keptMail) missingIn(ctx context.Context, to *destination, kept mailbox.I
 			}
 		}
 	}
-
-	var missing imap.UIDSet
-	for _, uid := range slices.Sorted(maps.Values(byEmailID)) {
-		uidset.Add(&missing, uid)
-	}
-	return missing, nil
+	return byEmailID, nil
 }

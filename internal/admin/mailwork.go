@@ -72,6 +72,9 @@ type MailWork struct {
 	// SkipDuplicates makes MailRestore skip deleted messages whose EMAILID the destination has without
 	// \Deleted, and restore only the last of several identical ones.
 	SkipDuplicates bool `json:"-"`
+	// AcrossMailboxes extends SkipDuplicates to the whole account: it also skips messages that another
+	// mailbox has, except Trash and Junk, and restores identical ones to only one mailbox.
+	AcrossMailboxes bool `json:"-"`
 }
 
 // A MailReport is the result for one mailbox, or the progress of the work.
@@ -94,6 +97,10 @@ type MailReport struct {
 	LeftOut int `json:"left_out,omitempty"`
 	// Duplicates is the number of messages that were skipped because of MailWork.SkipDuplicates.
 	Duplicates int `json:"-"`
+	// Elsewhere are further skipped messages: the destination lacks them, but the mailboxes in FoundIn
+	// have them (MailWork.AcrossMailboxes).
+	Elsewhere imap.UIDSet `json:"-"`
+	FoundIn   []string    `json:"-"`
 	// OverQuota says that Error is of this kind.
 	OverQuota bool `json:"-"`
 	// NameShared says that Error is a refusal, because a shared mailbox has the name of a deleted one.

@@ -104,6 +104,10 @@ func (r *mailRun) user(ctx context.Context, u mailbox.User) {
 		}
 	}()
 	boxes, err := r.store.List(ctx, u.Account)
+	var plan restorePlan
+	if err == nil && r.AcrossMailboxes {
+		plan, err = r.planRestore(ctx, u.Account, boxes)
+	}
 	if err != nil {
 		if ctx.Err() == nil && mailbox.KindOf(err) != mailbox.NonExistent { // otherwise the user was removed meanwhile
 			r.report(MailReport{User: u.Name, Error: err.Error()})
@@ -125,7 +129,7 @@ func (r *mailRun) user(ctx context.Context, u mailbox.User) {
 			to = destination{account: u.Account, name: cmp.Or(mailbox.CanonicalName(r.To), box.Name), create: true}
 			to.isNamesake = r.To == "" && (!box.Deleted.IsZero() || box.IsReplaced())
 		}
-		err := r.mailbox(ctx, u.Name, box, &to)
+		err := r.mailbox(ctx, u.Name, box, &to, plan)
 		if err != nil && ctx.Err() == nil && mailbox.KindOf(err) != mailbox.NonExistent { // otherwise the mailbox was deleted meanwhile
 			r.report(MailReport{
 				User:       u.Name,
@@ -155,7 +159,7 @@ func (r *mailRun) selects(box mailstore.Info) bool {
 }
 
 // mailbox works on one mailbox.
-func (r *mailRun) mailbox(ctx context.Context, user string, box mailstore.Info, to *destination) error {
+func (r *mailRun) mailbox(ctx context.Context, user string, box mailstore.Info, to *destination, plan restorePlan) error {
 	uids, unread := r.query(ctx, box)
 	if r.ofDeleted() {
 		selected, leftOut, err := r.selected(ctx, box.ID, uids)
@@ -172,10 +176,13 @@ func (r *mailRun) mailbox(ctx context.Context, user string, box mailstore.Info, 
 		if err != nil {
 			return errors.Join(unread, err)
 		}
-		if duplicates := int(uidset.Count(uids) - uidset.Count(missing)); duplicates > 0 {
-			r.report(MailReport{User: user, Mailbox: box.Name, BoxID: box.ID.String(), Duplicates: duplicates})
+		skipped := MailReport{User: user, Mailbox: box.Name, BoxID: box.ID.String()}
+		lost := plan.divide(box.ID, missing, &skipped)
+		skipped.Duplicates = int(uidset.Count(uids) - uidset.Count(lost) - uidset.Count(skipped.Elsewhere))
+		if skipped.Duplicates > 0 || len(skipped.Elsewhere) > 0 {
+			r.report(skipped)
 		}
-		uids = missing
+		uids = lost
 	}
 	for chunk := range uidset.Chunks(uids, mailstore.ChunkSize) {
 		x := MailReport{User: user, Mailbox: box.Name, BoxID: box.ID.String(), Count: int(uidset.Count(chunk))}

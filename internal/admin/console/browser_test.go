@@ -94,8 +94,8 @@ func (b *browser) press(button string, fields ...string) *browser {
 		found := false
 		for n := range form.Descendants() {
 			switch {
-			case n.Data == "input" && attribute(n, "name") == "folder":
-				values.Add("folder", attribute(n, "value"))
+			case n.Data == "input" && slices.Contains([]string{"folder", "skipped"}, attribute(n, "name")):
+				values.Add(attribute(n, "name"), attribute(n, "value"))
 			case n.Data == "input" && attribute(n, "name") == "administrator" && !hasAttribute(n, "checked"):
 			case n.Data == "input":
 				values.Set(attribute(n, "name"), attribute(n, "value"))

@@ -15,6 +15,7 @@ type deletedPage struct {
 	Account      mailbox.AccountID
 	Folders      []deletedFolder
 	Existing     []deletedFolder // mailboxes that still exist, with the number of their deleted messages
+	Skipped      []string        // see restoreResult.skippedFields
 	foundMail
 }
 
@@ -80,12 +81,14 @@ func (v *request) deletedKeys() string {
 	return searchKeys(v.query("search"))
 }
 
-func (v *request) deleted() error {
+func (v *request) deleted() error { return v.showDeleted(nil) }
+
+func (v *request) showDeleted(skipped []string) error {
 	u, err := v.findUser(v.r, v.owner())
 	if err != nil {
 		return err
 	}
-	page := deletedPage{User: u.Name, Account: u.Account, Search: v.query("search")}
+	page := deletedPage{User: u.Name, Account: u.Account, Search: v.query("search"), Skipped: skipped}
 	page.foundMail, err = v.find(admin.MailWork{Do: admin.MailRestore, DryRun: true, User: page.User, Keys: v.deletedKeys()})
 	if err != nil {
 		return err

@@ -10,6 +10,7 @@ import (
 	"strings"
 
 	"github.com/starling-mail/starling/internal/admin"
+	"github.com/starling-mail/starling/internal/format/uidset"
 	"github.com/starling-mail/starling/mailbox"
 )
 
@@ -26,14 +27,6 @@ func (v *request) restore() error {
 	if err != nil {
 		return err
 	}
-	works, err := v.chosenRestores(user.Name)
-	if err != nil {
-		return err
-	}
-	if len(works) == 0 {
-		v.refuseForm("restore", refuse(mailbox.Cannot, "please choose at least one message"))
-		return v.deleted()
-	}
 	kept, err := v.o.Admin.Store.KeptMailboxes(v.r.Context(), user.Account)
 	if err != nil {
 		return err
@@ -41,6 +34,14 @@ func (v *request) restore() error {
 	result := restoreResult{isDeletedFolder: make(map[string]bool), into: make(map[string]bool)}
 	for _, box := range kept {
 		result.isDeletedFolder[box.ID.String()] = !box.Deleted.IsZero()
+	}
+	works, err := v.chosenRestores(user.Name, result.isDeletedFolder)
+	if err != nil {
+		return err
+	}
+	if len(works) == 0 {
+		v.refuseForm("restore", refuse(mailbox.Cannot, "please choose at least one message"))
+		return v.deleted()
 	}
 	for _, work := range works {
 		err := v.o.Mail.WorkOnMail(v.r.Context(), work, result.add)
@@ -61,21 +62,30 @@ func (v *request) restore() error {
 		}
 		text += " The others could not be restored. " + reason
 	}
-	return v.back(deletedPath(user.Name), notice{Text: text, Wrong: result.failed != nil})
+	outcome := notice{Text: text, Wrong: result.failed != nil}
+	if len(result.elsewhere) == 0 {
+		return v.back(deletedPath(user.Name), outcome)
+	}
+	v.notice = outcome // no redirect, because a cookie has no room for the skipped messages
+	return v.showDeleted(result.skippedFields())
 }
+
+var errNoMessage = refuse(mailbox.Cannot, "the form refers to a message that does not exist")
 
 // chosenRestores returns the work that the form requests. A message that was ticked is restored even if
 // it is a duplicate.
-func (v *request) chosenRestores(user string) (works []admin.MailWork, err error) {
+func (v *request) chosenRestores(user string, isDeletedFolder map[string]bool) (works []admin.MailWork, err error) {
+	all := admin.MailWork{Do: admin.MailRestore, User: user, Keys: v.deletedKeys(), SkipDuplicates: true}
 	if v.field("all") != "" {
-		return []admin.MailWork{{Do: admin.MailRestore, User: user, Keys: v.deletedKeys(), SkipDuplicates: true}}, nil
+		all.AcrossMailboxes = true
+		return []admin.MailWork{all}, nil
 	}
 	uids := make(map[string][]string) // by mailbox
 	for _, choice := range v.r.PostForm["message"] {
 		box, uid, _ := strings.Cut(choice, " ")
 		_, err := mailbox.ParseID(box)
 		if n, bad := strconv.ParseUint(uid, 10, 32); err != nil || bad != nil || n == 0 {
-			return nil, refuse(mailbox.Cannot, "the form refers to a message that does not exist")
+			return nil, errNoMessage
 		}
 		uids[box] = append(uids[box], uid)
 	}
@@ -83,7 +93,20 @@ func (v *request) chosenRestores(user string) (works []admin.MailWork, err error
 		works = append(works, admin.MailWork{Do: admin.MailRestore, User: user, BoxID: box, Keys: "UID " + strings.Join(list, ",")})
 	}
 	for _, box := range v.r.PostForm["folder"] {
-		works = append(works, admin.MailWork{Do: admin.MailRestore, User: user, BoxID: box, Keys: "ALL", SkipDuplicates: true})
+		work := all
+		work.BoxID = box
+		work.AcrossMailboxes = !isDeletedFolder[box]
+		works = append(works, work)
+	}
+	for _, skipped := range v.r.PostForm["skipped"] {
+		box, set, _ := strings.Cut(skipped, " ")
+		if box == "" || set == "" || strings.Trim(set, "0123456789,:") != "" {
+			return nil, errNoMessage
+		}
+		work := all
+		work.BoxID = box
+		work.Keys = "UID " + set + " " + all.Keys
+		works = append(works, work)
 	}
 	return works, nil
 }
@@ -93,8 +116,9 @@ type restoreResult struct {
 	isDeletedFolder map[string]bool // by MailReport.BoxID
 
 	restored, duplicates int
-	into                 map[string]bool // names of mailboxes
-	hasFolders           bool            // messages of a deleted folder were restored
+	into                 map[string]bool    // names of mailboxes
+	elsewhere            []admin.MailReport // those with messages that other mailboxes have
+	hasFolders           bool               // messages of a deleted folder were restored
 	failed               error
 	overQuota            bool
 	nameShared           bool
@@ -103,6 +127,9 @@ type restoreResult struct {
 func (r *restoreResult) add(report admin.MailReport) {
 	r.restored += report.Count
 	r.duplicates += report.Duplicates
+	if len(report.Elsewhere) > 0 {
+		r.elsewhere = append(r.elsewhere, report)
+	}
 	if report.Count > 0 {
 		r.into[report.Mailbox] = true
 		r.hasFolders = r.hasFolders || r.isDeletedFolder[report.BoxID]
@@ -121,6 +148,9 @@ func (r *restoreResult) String() string {
 		text += ", to " + strings.Join(slices.Sorted(maps.Keys(r.into)), ", ")
 	}
 	text += "."
+	if len(r.elsewhere) > 0 {
+		text += " " + r.describeElsewhere()
+	}
 	if r.duplicates > 0 {
 		text += " Skipped: " + plural(r.duplicates, "duplicate") + ". To restore a duplicate, tick it in the list."
 	}
@@ -128,6 +158,31 @@ func (r *restoreResult) String() string {
 		text += " Deleting a folder ends its sharing, so share it again if others need it."
 	}
 	return text
+}
+
+func (r *restoreResult) describeElsewhere() string {
+	var messages int
+	var folders []string
+	for _, report := range r.elsewhere {
+		messages += int(uidset.Count(report.Elsewhere))
+		folders = append(folders, report.FoundIn...)
+	}
+	slices.Sort(folders)
+	return "Skipped: " + plural(messages, "message") + " that the account still has, in " + strings.Join(slices.Compact(folders), ", ") + "."
+}
+
+// skippedFields returns the values of the field "skipped", which restores the messages that other
+// mailboxes have. A list that is too long for a form becomes one range, within which the search selects.
+func (r *restoreResult) skippedFields() (values []string) {
+	room := maxForm / 4 / len(r.elsewhere) // the browser's encoding can triple the length
+	for _, report := range r.elsewhere {
+		uids := report.Elsewhere
+		if len(uids.String()) > room {
+			uids = uidset.Cover(uids)
+		}
+		values = append(values, report.BoxID+" "+uids.String())
+	}
+	return values
 }
 
 // explainQuota names the need of the messages that works have left, and each quota that it exceeds.
