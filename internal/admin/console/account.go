@@ -16,7 +16,7 @@ import (
 // accountPage is the content of the page on which users manage their own account.
 type accountPage struct {
 	User        mailbox.User
-	Quota       mailbox.Quota
+	Quota       userQuota
 	Connections connectionList
 	Programs    programSettings
 	MinPassword int
@@ -41,7 +41,7 @@ func (v *request) account() error {
 	if errors.Is(err, errNoLookup) {
 		page.NoAppPasswords = noLookupText
 	}
-	if page.Quota, err = do(v, admin.GetQuota{User: v.user.Name}); err != nil {
+	if page.Quota, err = v.quotaOf(v.user.Name); err != nil {
 		return err
 	}
 	if page.Connections, err = v.connectionsOf(admin.Selection{User: v.user.Name}, nil); err != nil {
@@ -127,6 +127,9 @@ func (v *request) formPassword() (query, password, hash string) {
 }
 
 func (v *request) addAppPassword() error {
+	if err := v.checkOwnAccount(); err != nil {
+		return err
+	}
 	p := mailbox.AppPassword{Name: v.r.PostFormValue("name")}
 	if protocol := v.r.PostFormValue("protocol"); protocol != "" {
 		p.Protocols = []string{protocol}

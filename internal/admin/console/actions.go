@@ -47,9 +47,9 @@ var actions = map[string]action{
 		command:  "kick",
 		question: "End all connections of %s?",
 		button:   "End all connections",
-		note: "This also ends the user's logins to this console. " +
-			"Mail programs may connect again immediately. To prevent this, lock the user.",
-		run: (*request).endAllConnections,
+		details:  (*request).reconnectDetails,
+		note:     "Ending the connections also ends the user's logins to this console.",
+		run:      (*request).endAllConnections,
 	},
 	"lock": {
 		admin:    true,
@@ -274,7 +274,7 @@ var actions = map[string]action{
 		question: "Revoke the app password %s?",
 		button:   "Revoke",
 		note:     "The device that uses it is disconnected and cannot log in any more.",
-		subject:  func(v *request) (string, error) { return "“" + v.field("name") + "”", nil },
+		subject:  func(v *request) (string, error) { return "“" + v.field("name") + "”", v.checkAppPassword(v.user) },
 		run:      func(v *request) (string, error) { return v.revokeAppPassword(v.user.Name) },
 	},
 	"revoke for user": {
@@ -285,7 +285,10 @@ var actions = map[string]action{
 		note:     "The device that uses it is disconnected and cannot log in any more.",
 		subject: func(v *request) (string, error) {
 			u, err := v.findUser(v.r, v.field("user"))
-			return "“" + v.field("name") + "” of " + u.Name, err
+			if err != nil {
+				return "", err
+			}
+			return "“" + v.field("name") + "” of " + u.Name, v.checkAppPassword(u)
 		},
 		run: func(v *request) (string, error) { return v.revokeAppPassword(v.field("user")) },
 	},

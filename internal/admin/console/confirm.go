@@ -41,7 +41,7 @@ func (v *request) do() error {
 	if a.admin && !v.admin {
 		return refuse(mailbox.NoPerm, "this is only possible for administrators")
 	}
-	if err := v.checkAccount(v.field("user")); err != nil {
+	if err := v.checkAccountOf(a); err != nil {
 		if v.field("do") == "remove user" && mailbox.KindOf(err) == mailbox.NonExistent { // as after a second click
 			return v.back(a.back, notice{Text: v.field("user") + " is removed."})
 		}
@@ -59,6 +59,14 @@ func (v *request) do() error {
 		return a.form(v)
 	}
 	return v.backWithError(v.origin(), v.textOf(err))
+}
+
+// checkAccountOf returns an error if an action would change another account than its form has shown.
+func (v *request) checkAccountOf(a action) error {
+	if a.admin {
+		return v.checkAccount(v.field("user"))
+	}
+	return v.checkOwnAccount()
 }
 
 // act sends the question or the result of an action, unless it returns an error.

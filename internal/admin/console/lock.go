@@ -4,6 +4,7 @@ import (
 	"strings"
 
 	"github.com/starling-mail/starling/internal/admin"
+	"github.com/starling-mail/starling/mailbox"
 )
 
 // lockDetails precedes the general effect of locking or disabling, if that does not hold for this user.
@@ -14,6 +15,23 @@ func (v *request) lockDetails() (string, error) {
 	}
 	return "The backend " + route.Backend + " checks the user's own password, and receives the mail. " +
 		"So the following holds only for the app passwords that Starling keeps.", nil
+}
+
+// reconnectDetails says where to lock a user whose mail programs must stay away.
+func (v *request) reconnectDetails() (string, error) {
+	const text = "Mail programs may connect again immediately. To prevent this, lock the user"
+	route, err := do(v, admin.GetLoginRoute{User: v.field("user")})
+	if err != nil {
+		return "", err
+	}
+	if route.Backend != "" {
+		return text + " on the backend.", nil
+	}
+	_, err = v.findUser(v.r, v.field("user"))
+	if mailbox.KindOf(err) == mailbox.NonExistent { // so the console cannot lock the user
+		return text + " on the backend, or in the login source.", nil
+	}
+	return text + ".", nil
 }
 
 func (v *request) lockUser() (string, error) {

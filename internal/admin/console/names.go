@@ -1,6 +1,7 @@
 package console
 
 import (
+	"cmp"
 	"fmt"
 	"slices"
 	"strings"
@@ -76,14 +77,34 @@ func (v *request) invalidName(field, typed string, err error) error {
 	return invalid(field, "“"+typed+"”: "+reason)
 }
 
-// nameSearch returns a function that reports whether a name contains a text. It ignores case and accents.
+// nameSearch returns a function that reports whether a name contains all words of a text. It ignores case,
+// accents and apostrophes.
 func nameSearch(text string) func(name string) bool {
-	text = searchForm(text)
-	return func(name string) bool { return strings.Contains(searchForm(name), text) }
+	words := strings.Fields(searchForm(text))
+	return func(name string) bool {
+		name = searchForm(name)
+		return !slices.ContainsFunc(words, func(word string) bool { return !strings.Contains(name, word) })
+	}
 }
 
-// plainLetters replaces the letters that Unicode does not decompose.
-var plainLetters = strings.NewReplacer("ł", "l", "ø", "o", "đ", "d", "ı", "i", "ß", "ss", "æ", "ae", "œ", "oe")
+// sortByName sorts a list alphabetically, with accented letters among the plain ones.
+func sortByName[T any](list []T, nameOf func(T) string) {
+	forms := make(map[string]string, len(list))
+	for _, item := range list {
+		forms[nameOf(item)] = searchForm(nameOf(item))
+	}
+	slices.SortFunc(list, func(x, y T) int {
+		a, b := nameOf(x), nameOf(y)
+		return cmp.Or(cmp.Compare(forms[a], forms[b]), cmp.Compare(a, b))
+	})
+}
+
+// plainLetters replaces the letters that Unicode does not decompose. It removes apostrophes, of which
+// keyboards have several kinds.
+var plainLetters = strings.NewReplacer(
+	"ł", "l", "ø", "o", "đ", "d", "ı", "i", "ß", "ss", "æ", "ae", "œ", "oe",
+	"'", "", "’", "", "‘", "", "ʼ", "", "´", "", "`", "",
+)
 
 func searchForm(text string) string {
 	text = strings.Map(func(r rune) rune {

@@ -8,6 +8,40 @@ import (
 	"github.com/starling-mail/starling/quota"
 )
 
+// A userQuota is the own quota of a user.
+type userQuota struct {
+	mailbox.Quota
+	Reached []string // describes each limit without room, also of shared quotas
+}
+
+func (v *request) quotaOf(user string) (userQuota, error) {
+	own, err := do(v, admin.GetQuota{User: user})
+	if err != nil {
+		return userQuota{}, err
+	}
+	q := userQuota{Quota: own, Reached: reachedLimits(own.Limits, own.Usage)}
+	_, shared, err := v.o.Admin.Store.AllQuotas(v.r.Context(), own.Account)
+	for _, root := range shared {
+		for _, text := range reachedLimits(root.Limits, root.Usage) {
+			q.Reached = append(q.Reached, root.Name+": "+text)
+		}
+	}
+	return q, err
+}
+
+func reachedLimits(limits mailbox.QuotaLimits, usage mailbox.QuotaUsage) (list []string) {
+	if !limits.Fits(usage, mailbox.QuotaUsage{Storage: 1}) {
+		list = append(list, "limit of "+size(limits.Storage)+" reached")
+	}
+	if !limits.Fits(usage, mailbox.QuotaUsage{Messages: 1}) {
+		list = append(list, "limit of "+plural(int(limits.Messages), "message")+" reached")
+	}
+	if !limits.Fits(usage, mailbox.QuotaUsage{Mailboxes: 1}) {
+		list = append(list, "limit of "+plural(int(limits.Mailboxes), "folder")+" reached")
+	}
+	return list
+}
+
 // seenQuota identifies the quota that the administrator sees on the page.
 func seenQuota(q mailbox.Quota) string { return fmt.Sprint(q.Limits, q.Own) }
 

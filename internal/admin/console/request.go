@@ -93,6 +93,11 @@ func (v *request) offer(status int, path string, fields url.Values) error {
 	case "/do":
 		v.r.PostForm = fields // without the confirmation, so that do asks for it
 		return v.do()
+	case "/app-password":
+		v.r.PostForm = fields
+		if err := v.checkOwnAccount(); err != nil {
+			return err
+		}
 	}
 	const question = "Send the form again?"
 	return v.send(status, "confirm", question, confirmPage{

@@ -1,11 +1,16 @@
 package console
 
 import (
+	"crypto/sha256"
+	"encoding/hex"
 	"slices"
 
 	"github.com/starling-mail/starling/internal/admin"
 	"github.com/starling-mail/starling/mailbox"
 )
+
+// unchanged ends the refusal of an outdated form.
+const unchanged = ", so nothing was changed"
 
 // checkAccount returns an error unless name is still the name of the account that the form's page has
 // shown, which is in the field "account". The error is of kind NonExistent if that account was removed
@@ -15,7 +20,6 @@ func (v *request) checkAccount(name string) error {
 	if shown == "" {
 		return nil
 	}
-	const unchanged = ", so nothing was changed"
 	u, err := v.findUser(v.r, name)
 	switch {
 	case err != nil && mailbox.KindOf(err) != mailbox.NonExistent:
@@ -34,4 +38,30 @@ func (v *request) checkAccount(name string) error {
 		return refuse(mailbox.NonExistent, "the user "+name+" no longer exists"+unchanged)
 	}
 	return refuse(mailbox.InUse, "the user "+name+" was renamed to "+users[i].Name+unchanged)
+}
+
+// checkOwnAccount returns an error if a form of "My account" was shown to another user, who has used the
+// same browser.
+func (v *request) checkOwnAccount() error {
+	shown := v.field("account")
+	if shown == "" || shown == v.user.Account.String() {
+		return nil
+	}
+	return refuse(mailbox.InUse, "the form belongs to another account than "+v.user.Name+", who is logged in now"+unchanged)
+}
+
+// fingerprint tells app passwords with the same name apart.
+func fingerprint(p mailbox.AppPassword) string {
+	sum := sha256.Sum256([]byte(p.Hash))
+	return hex.EncodeToString(sum[:8])
+}
+
+// checkAppPassword returns an error if the app password in the form was replaced by another with its name.
+func (v *request) checkAppPassword(u mailbox.User) error {
+	name, shown := v.field("name"), v.field("seen")
+	isOther := func(p mailbox.AppPassword) bool { return p.Name == name && fingerprint(p) != shown }
+	if shown == "" || !slices.ContainsFunc(u.AppPasswords, isOther) {
+		return nil
+	}
+	return refuse(mailbox.InUse, "the name “"+name+"” belongs to another app password than on the page that you used"+unchanged)
 }

@@ -94,3 +94,52 @@ func TestAliasHasMoved(t *testing.T) {
 	carryOut(t, s, admin.NewUser{Name: "sam@example.org", Aliases: []string{"sales@example.org"}})
 	question.press("Remove the alias").sees("now belongs to sam@example.org").misses("is removed")
 }
+
+// TestOwnFormsActOnShownAccount: another user has logged in at the same browser.
+func TestOwnFormsActOnShownAccount(t *testing.T) {
+	s := newSite(t, nil)
+	for _, user := range []string{ada, root} {
+		carryOut(t, s, admin.AddAppPassword{User: user, AppPassword: mailbox.AppPassword{Name: "Phone"}})
+	}
+	b := newBrowser(t, s).logIn(ada, adaPassword)
+	page := *b.get("/account")
+	if all, bound := strings.Count(page.raw, `method="post"`), strings.Count(page.raw, `name="account"`); all != bound+1 {
+		t.Errorf("%d of %d forms name the account, want all but the logout", bound, all)
+	}
+	tab := func() *browser { return new(page) }
+	revoke := tab().press("Revoke")
+	disconnect := tab().press("Disconnect all devices")
+
+	b.logIn(root, rootPassword)
+	for _, answer := range []*browser{
+		revoke.press("Revoke"),
+		disconnect.press("Disconnect all"),
+		tab().press("Revoke"),
+		tab().press("Disconnect"),
+		tab().press("Create a password", "name", "Tablet"),
+	} {
+		answer.sees("belongs to another account than "+root, "nothing was changed")
+	}
+	if strings.Contains(s.log.String(), `"administration"`) {
+		t.Errorf("something was changed:\n%s", s.log)
+	}
+
+	b.logIn(ada, adaPassword)
+	tab().press("Revoke").press("Revoke").sees("is revoked")
+}
+
+func TestRevokeActsOnShownPassword(t *testing.T) {
+	s := newSite(t, nil)
+	phone := admin.AddAppPassword{User: ada, AppPassword: mailbox.AppPassword{Name: "Phone"}}
+	carryOut(t, s, phone)
+	own := newBrowser(t, s).logIn(ada, adaPassword).get("/account").press("Revoke")
+	helpDesk := newBrowser(t, s).logIn(root, rootPassword).get(userPath(ada)).press("Revoke")
+	carryOut(t, s, admin.RevokeAppPassword{User: ada, Name: "Phone"})
+	carryOut(t, s, phone)
+	for _, question := range []*browser{own, helpDesk} {
+		question.press("Revoke").sees("belongs to another app password")
+	}
+	if list := carryOut(t, s, admin.ListAppPasswords{User: ada}); len(list) != 1 {
+		t.Errorf("got the app passwords %v", list)
+	}
+}

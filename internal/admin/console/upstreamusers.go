@@ -55,7 +55,8 @@ func (v *request) findUpstreamUsers(search string, has func(name string) bool, l
 		delete(byName, u.Name)
 	}
 	found.Found = len(byName)
-	names := slices.Sorted(maps.Keys(byName))
+	names := slices.Collect(maps.Keys(byName))
+	sortByName(names, func(name string) string { return name })
 	for _, name := range names[:min(len(names), usersPerPage)] {
 		found.Connected = append(found.Connected, byName[name])
 	}

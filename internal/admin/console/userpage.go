@@ -24,7 +24,7 @@ type userPage struct {
 	Local     bool
 	User      mailbox.User
 	Self      bool
-	Quota     mailbox.Quota
+	Quota     userQuota
 	Mailboxes []mailstore.Info
 }
 
@@ -114,7 +114,7 @@ func (v *request) addLocalUser(page *userPage, name string) error {
 	page.Local = true
 	page.User = u
 	page.Self = u.Account == v.user.Account
-	page.Quota, err = do(v, admin.GetQuota{User: u.Name})
+	page.Quota, err = v.quotaOf(u.Name)
 	if err != nil {
 		return err
 	}

@@ -38,7 +38,7 @@ type usersPage struct {
 // A userRow is a user with the quota.
 type userRow struct {
 	admin.User
-	Quota mailbox.Quota
+	Quota userQuota
 }
 
 func (v *request) users() error {
@@ -64,6 +64,7 @@ func (v *request) users() error {
 		return err
 	}
 	found := slices.DeleteFunc(all, func(u admin.User) bool { return !has(u.Name) && !slices.ContainsFunc(u.Aliases, has) })
+	sortByName(found, func(u admin.User) string { return u.Name })
 	switch page.Sort {
 	case "storage":
 		err = v.sortByStorage(found)
@@ -83,7 +84,7 @@ func (v *request) users() error {
 	}
 	found = found[(page.Page-1)*usersPerPage:]
 	for _, u := range found[:min(len(found), usersPerPage)] {
-		q, err := do(v, admin.GetQuota{User: u.Name})
+		q, err := v.quotaOf(u.Name)
 		if mailbox.KindOf(err) == mailbox.NonExistent {
 			continue // removed meanwhile
 		}
