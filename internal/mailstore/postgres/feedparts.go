@@ -10,6 +10,7 @@ import (
 	"github.com/jackc/pgx/v5/pgconn"
 
 	"github.com/starling-mail/starling/internal/mailstore/records"
+	"github.com/starling-mail/starling/mailbox"
 )
 
 // The feed has partitions by time. One partition always covers the current time.
@@ -89,6 +90,9 @@ func (t *tx) makePart(from, until time.Time) {
 	name := from.Format("feed_20060102t150405.000000")
 	name = strings.Replace(name, ".", "_", 1)
 	t.Exec(`CREATE TABLE ` + name + ` (LIKE feed INCLUDING ALL)`)
+	// The node may log in with one of several members of the role that owns the tables.
+	t.Exec(`DO $$ BEGIN EXECUTE format('ALTER TABLE ` + name + ` OWNER TO %s',
+		(SELECT relowner::regrole FROM pg_class WHERE oid = 'feed'::regclass)); END $$`)
 	t.Exec(`ALTER TABLE feed ATTACH PARTITION ` + name + `
 		FOR VALUES FROM ('` + from.Format(form) + `') TO ('` + until.Format(form) + `')`)
 	t.Exec(`INSERT INTO feed_parts (name, since, until) VALUES ($1, $2, $3)`, name, from, until)
@@ -107,6 +111,9 @@ func (t *tx) trimFeed() (more bool, err error) {
 	if err != nil || name == "" {
 		return false, err
 	}
+	if err := t.checkOwner(name); err != nil {
+		return false, err
+	}
 	lastXID := `(SELECT xid FROM ` + name + ` ORDER BY xid DESC LIMIT 1)`
 	if !tooOldForGroups {
 		needed := false
@@ -123,6 +130,19 @@ func (t *tx) trimFeed() (more bool, err error) {
 	t.Exec(`DROP TABLE ` + name)
 	t.Exec(`DELETE FROM feed_parts WHERE name = $1`, name)
 	return true, nil
+}
+
+// checkOwner returns an error with the remedy if this role cannot drop a partition.
+func (t *tx) checkOwner(partition string) error {
+	const query = `SELECT p.relowner::regrole::text, f.relowner::regrole::text FROM pg_class p, pg_class f
+		WHERE p.oid = to_regclass($1) AND f.oid = 'feed'::regclass AND NOT pg_has_role(p.relowner, 'USAGE')`
+	var present, wanted string
+	err := t.Rows(query, records.Into(&present, &wanted), partition)
+	if err != nil || present == "" {
+		return err
+	}
+	const format = "old events stay, because the role %s owns their partition: as a superuser, run ALTER TABLE %s OWNER TO %s"
+	return &mailbox.Error{Kind: mailbox.Other, Op: "maintain", Err: fmt.Errorf(format, present, partition, wanted)}
 }
 
 // noPart reports whether err means that the feed had no partition for a row. This happens if no

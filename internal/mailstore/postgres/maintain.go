@@ -6,6 +6,7 @@ import (
 	"time"
 
 	"github.com/starling-mail/starling/internal/base/pause"
+	"github.com/starling-mail/starling/internal/mailstore/cleanup"
 	"github.com/starling-mail/starling/internal/mailstore/records"
 )
 
@@ -38,25 +39,27 @@ func (s *Store) Maintain(ctx context.Context) error {
 	if err := s.cleaner.CheckClock(ctx, s, s.system); err != nil {
 		return err
 	}
-	err := s.runTasks(ctx,
-		(*tx).clearRemoved,
-		(*tx).clearKept,
-		(*tx).clearBox,
-		(*tx).clearAccount,
-		(*tx).clearIndex,
-		(*tx).addUpSums,
-		(*tx).extendFeed,
-		(*tx).trimFeed,
-		(*tx).trimExpunged,
-		(*tx).claimBlobs,
-		(*tx).doomBlobs,
-		(*tx).clearBlobs,
-		(*tx).forgetBlobs,
-	)
-	if err != nil {
-		return err
+	tasks := func(list ...func(*tx) (more bool, err error)) func(context.Context) error {
+		return func(ctx context.Context) error { return s.runTasks(ctx, list...) }
 	}
-	if err := s.countKept(ctx); err != nil {
+	return cleanup.RunAll(ctx,
+		tasks((*tx).clearRemoved),
+		tasks((*tx).clearKept),
+		tasks((*tx).clearBox, (*tx).clearAccount),
+		tasks((*tx).clearIndex),
+		tasks((*tx).addUpSums),
+		tasks((*tx).extendFeed),
+		tasks((*tx).trimFeed),
+		tasks((*tx).trimExpunged),
+		s.maintainBlobs,
+		s.countKept,
+	)
+}
+
+// maintainBlobs deletes the blobs without messages. Each task relies on the earlier ones.
+func (s *Store) maintainBlobs(ctx context.Context) error {
+	err := s.runTasks(ctx, (*tx).claimBlobs, (*tx).doomBlobs, (*tx).clearBlobs, (*tx).forgetBlobs)
+	if err != nil {
 		return err
 	}
 	return s.findOrphans(ctx)

@@ -36,9 +36,15 @@ func hostsOf(c *pgconn.Config) (hosts []host) {
 	return hosts
 }
 
-// setHosts makes c try the hosts in the given order.
+// setHosts makes c try the hosts in the given order. It takes their entries from c itself, because
+// pgx finds the client certificate by the address of a TLS configuration, which each copy changes.
 func setHosts(c *pgx.ConnConfig, hosts ...host) {
-	all := slices.Concat(hosts...)
+	own := hostsOf(&c.Config)
+	var all host
+	for _, h := range hosts {
+		i := slices.IndexFunc(own, func(o host) bool { return o.String() == h.String() })
+		all = append(all, own[i]...)
+	}
 	c.Host = all[0].Host
 	c.Port = all[0].Port
 	c.TLSConfig = all[0].TLSConfig

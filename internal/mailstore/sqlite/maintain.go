@@ -72,36 +72,37 @@ func (s *Store) maintainOnce(ctx context.Context, withExpungeLog bool) error {
 	if err := s.clearKept(ctx); err != nil {
 		return err
 	}
+	tasks := func(list ...func(*tx) (more bool, err error)) func(context.Context) error {
+		return func(ctx context.Context) error { return s.runTasks(ctx, list...) }
+	}
+	clearRemoved := func(t *tx) (bool, error) { return records.ClearRemoved(s.shared, t, s.cleaner.Now(t.now)) }
+	list := []func(context.Context) error{
+		tasks((*tx).clearHidden),
+		tasks(clearRemoved),
+		tasks((*tx).clearBox, (*tx).clearAccount),
+		tasks((*tx).clearIndex),
+		s.maintainFeed,
+		tasks((*tx).addMissingBundles),
+	}
+	if withExpungeLog {
+		list = append(list, s.trimExpunged)
+	}
+	return cleanup.RunAll(ctx, append(list, s.clearBlobs)...)
+}
+
+// maintainFeed trims the feed. With Options.EraseFeed, it leaves no copy of the removed events.
+func (s *Store) maintainFeed(ctx context.Context) error {
 	trimmed := false
-	trimFeed := func(t *tx) (more bool, err error) {
+	err := s.runTasks(ctx, func(t *tx) (more bool, err error) {
 		before := t.w.feedSize
 		more, err = t.trimFeed()
 		trimmed = trimmed || t.w.feedSize < before
 		return more, err
-	}
-	err := s.runTasks(ctx,
-		(*tx).clearHidden,
-		func(t *tx) (bool, error) { return records.ClearRemoved(s.shared, t, s.cleaner.Now(t.now)) },
-		(*tx).clearBox,
-		(*tx).clearAccount,
-		(*tx).clearIndex,
-		trimFeed,
-		(*tx).addMissingBundles,
-	)
-	if err != nil {
+	})
+	if err != nil || !trimmed || !s.o.EraseFeed {
 		return err
 	}
-	if trimmed && s.o.EraseFeed {
-		if err := s.wipeLog(ctx); err != nil {
-			return err
-		}
-	}
-	if withExpungeLog {
-		if err := s.trimExpunged(ctx); err != nil {
-			return err
-		}
-	}
-	return s.clearBlobs(ctx)
+	return s.wipeLog(ctx)
 }
 
 // runTasks repeats the steps of each task until it has no more work.
