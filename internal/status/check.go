@@ -81,6 +81,12 @@ func (c *checker) before(window time.Duration) Counters {
 	return sampleAt(c.samples, c.Time.Add(-window)).Counters
 }
 
+// within returns the earliest counters in a window that ends now. Unlike before, it lets nothing older count.
+func (c *checker) within(window time.Duration) Counters {
+	isInWindow := func(s sample) bool { return c.Time.Sub(s.time) <= window }
+	return c.samples[slices.IndexFunc(c.samples, isInWindow)].Counters // the last sample is of now
+}
+
 // growth returns how much a counter has grown.
 func growth(earlier, now uint64) uint64 { return now - min(earlier, now) }
 
@@ -132,7 +138,7 @@ func (c *checker) checkOutages() {
 	explained := slices.ContainsFunc(c.samples, func(s sample) bool {
 		return s.storeFailed && c.Time.Sub(s.time) <= commitWindow+2*Interval
 	})
-	outages := growth(c.before(commitWindow).StoreOutages, c.Counters.StoreOutages)
+	outages := growth(c.within(commitWindow).StoreOutages, c.Counters.StoreOutages)
 	if explained || outages < minOutages {
 		return
 	}
@@ -230,7 +236,7 @@ func (c *checker) addFailures(kind Kind, format string, failures []Failure) {
 }
 
 func (c *checker) checkBroadcasts() {
-	lost := growth(c.before(broadcastWindow).LostBroadcasts, c.Counters.LostBroadcasts)
+	lost := growth(c.within(broadcastWindow).LostBroadcasts, c.Counters.LostBroadcasts)
 	if !c.Cluster.ByBroadcast || lost < minLostBroadcasts {
 		return
 	}

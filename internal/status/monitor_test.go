@@ -258,6 +258,15 @@ func TestEvents(t *testing.T) {
 	}
 }
 
+// TestOldFailuresAreNotOfTheLastMinute: after a gap between samples, failures may be of any age.
+func TestOldFailuresAreNotOfTheLastMinute(t *testing.T) {
+	n := newTestNode(t)
+	n.after(time.Hour)
+	n.Counters.StoreOutages = minOutages
+	n.Time = n.Time.Add(2 * time.Minute)
+	n.want("")
+}
+
 func TestFewSlowCommits(t *testing.T) {
 	n := newTestNode(t)
 	n.Counters.Commits = durations(minSlowCommits-1, time.Second)

@@ -10,8 +10,8 @@ import (
 type Stats struct {
 	Puts, Opens, Deletes    uint64 // successful calls
 	WrittenBytes, ReadBytes uint64
-	// Errors are failed calls of Put, Open, Delete and ReadAt, also because a blob is missing or
-	// the reader given to Put fails.
+	// Errors are failed calls of Put, Open, Delete and ReadAt, also because a blob is missing, but
+	// not because the reader given to Put fails.
 	Errors uint64
 }
 
@@ -40,10 +40,28 @@ func (m *Meter) count(done *atomic.Uint64, err error) {
 
 // Put implements Store.
 func (m *Meter) Put(ctx context.Context, id ID, r io.Reader) (int64, error) {
-	n, err := m.Store.Put(ctx, id, r)
+	src := &watchedReader{Reader: r}
+	n, err := m.Store.Put(ctx, id, src)
+	if err != nil && src.failed.Load() { // the sender has gone, which is no fault of the store
+		return n, err
+	}
 	m.count(&m.puts, err)
 	if err == nil {
 		m.written.Add(uint64(n))
+	}
+	return n, err
+}
+
+// A watchedReader notes whether a read has failed.
+type watchedReader struct {
+	io.Reader
+	failed atomic.Bool
+}
+
+func (w *watchedReader) Read(p []byte) (int, error) {
+	n, err := w.Reader.Read(p)
+	if err != nil && err != io.EOF {
+		w.failed.Store(true)
 	}
 	return n, err
 }
