@@ -89,9 +89,9 @@ func (a *app) warnOfRemainingAccess(user string) {
 		a.warn(fmt.Sprintf("cannot check for app passwords and other names of %s: %v", user, err))
 	}
 	if len(left.AppPasswords) > 0 {
-		const format = `%s still has these app passwords: %s. "imapd user lock %[1]s" refuses them all, ` +
-			`and "imapd user app-password revoke %[1]s NAME" ends one`
-		a.warn(fmt.Sprintf(format, left.User, quoteAll(left.AppPasswords)))
+		const format = `%s still has these app passwords: %s. "imapd user lock %[3]s" refuses them all, ` +
+			`and "imapd user app-password revoke %[3]s NAME" ends one`
+		a.warn(fmt.Sprintf(format, left.User, quoteAll(left.AppPasswords), display.ShellWord(left.User)))
 	}
 	if len(left.OtherNames) > 0 {
 		a.warn("still connected, perhaps to the same account: " + quoteAll(left.OtherNames) + ". Kick these names too")

@@ -200,17 +200,11 @@ there is no such user, or the command failed; 2 wrong usage.`,
 				return usageErrorf("name a user, an --address or a --session")
 			}
 			ended, err := do(a, admin.Disconnect{Selection: which})
-			if err == nil && ended.Connections == 0 {
-				err = a.checkUser(which.User)
+			if err == nil {
+				err = a.reviewKick(which.User, ended)
 			}
 			if err != nil {
 				return err
-			}
-			if ended.Connections == 0 && len(ended.Unanswered) == 0 {
-				a.warn(`no connection matched, so none was ended; "imapd who" shows the names and addresses in use`)
-			}
-			if which.User != "" {
-				a.warnOfRemainingAccess(which.User)
 			}
 			if a.json {
 				err = printJSON(a.stdout, ended)
@@ -223,6 +217,27 @@ there is no such user, or the command failed; 2 wrong usage.`,
 	cmd.Flags().StringVar(&which.Address, "address", "", "IP `address` or network of the clients")
 	cmd.Flags().StringVar(&which.LoginID, "session", "", "the connection with this `SESSION` in the output of \"imapd who\"")
 	return a.withJSON("a JSON object", cmd)
+}
+
+// reviewKick warns of access that a kick has left, and returns an error if its user is unknown.
+func (a *app) reviewKick(user string, ended admin.Ended) error {
+	if ended.StoreError != "" { // further questions would wait for the store
+		const format = "the store does not answer, so it is unknown whether %s is an alias, or has app passwords: %s"
+		a.warn(fmt.Sprintf(format, user, ended.StoreError))
+		return nil
+	}
+	if ended.Connections == 0 {
+		if err := a.checkUser(user); err != nil {
+			return err
+		}
+	}
+	if ended.Connections == 0 && len(ended.Unanswered) == 0 {
+		a.warn(`no connection matched, so none was ended; "imapd who" shows the names and addresses in use`)
+	}
+	if user != "" {
+		a.warnOfRemainingAccess(user)
+	}
+	return nil
 }
 
 // checkUser returns an error if name is invalid or certainly unknown. It accepts the empty name,

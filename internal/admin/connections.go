@@ -121,10 +121,25 @@ type Ended struct {
 	// Grants is set by LoggedOut: how many users and groups still have rights on the mailboxes of
 	// the user, counted for each mailbox.
 	Grants int `json:"grants,omitempty"`
+	// StoreError is set by Disconnect if the store could not say whether the name is an alias.
+	StoreError string `json:"store_error,omitempty"`
 }
 
+// aliasTimeout limits the wait for the store. Connections can be ended without it.
+const aliasTimeout = 2 * time.Second
+
 // selection checks the fields of which, and replaces an alias by the user's login name.
+// If the store fails, the name stays as it is.
 func (s *Service) selection(ctx context.Context, which Selection) (Selection, error) {
+	which, err := s.checkSelection(which)
+	if err == nil {
+		which.User, _ = s.loginName(ctx, which.User)
+	}
+	return which, err
+}
+
+// checkSelection checks the fields of which, and normalizes the user's name.
+func (s *Service) checkSelection(which Selection) (Selection, error) {
 	if err := s.unlessRunning(); err != nil {
 		return which, err
 	}
@@ -138,11 +153,25 @@ func (s *Service) selection(ctx context.Context, which Selection) (Selection, er
 	if err != nil {
 		return which, err
 	}
-	which.User = name // stays if Store does not know the user: one of a backend, or just removed
-	if u, err := s.Store.User(ctx, name); err == nil {
-		which.User = u.Name
-	}
+	which.User = name
 	return which, nil
+}
+
+// loginName returns the name of the user who has an alias. It returns any other name as it is, also with an error.
+func (s *Service) loginName(ctx context.Context, name string) (string, error) {
+	if name == "" {
+		return "", nil
+	}
+	ctx, cancel := context.WithTimeout(ctx, aliasTimeout)
+	defer cancel()
+	u, err := s.Store.User(ctx, name)
+	switch {
+	case mailbox.KindOf(err) == mailbox.NonExistent: // a user of a backend, or one who was just removed
+		return name, nil
+	case err != nil:
+		return name, err
+	}
+	return u.Name, nil
 }
 
 // ListConnections reports the selected connections in any order, at the end the names of the nodes
@@ -173,13 +202,21 @@ func (o ListConnections) each(ctx context.Context, s *Service, report func(Conne
 type Disconnect struct{ Selection }
 
 func (o Disconnect) do(ctx context.Context, s *Service) (Ended, error) {
-	which, err := s.selection(ctx, o.Selection)
+	which, err := s.checkSelection(o.Selection)
 	if err != nil {
 		return Ended{}, err
 	}
+	var storeError error
+	which.User, storeError = s.loginName(ctx, which.User)
 	// First, because it makes the nodes forget cached passwords, which would open the console again.
 	ended, err := s.Clients.Disconnect(ctx, which)
 	wholeUser := which.User != "" && which == Selection{User: which.User}
+	if storeError != nil {
+		ended.StoreError = storeError.Error()
+		var cancel context.CancelFunc
+		ctx, cancel = context.WithTimeout(ctx, aliasTimeout) // logins to the console are in the store too
+		defer cancel()
+	}
 	if !wholeUser {
 		return ended, err
 	}
