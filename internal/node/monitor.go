@@ -31,6 +31,7 @@ func (m *monitorListener) listen(ctx context.Context, c config.Admin) error {
 	m.server = monitor.NewStarting(monitor.Options{
 		State:          func() string { return m.base.server.Load().state() },
 		Store:          func(ctx context.Context) error { return m.base.server.Load().store.Ready(ctx) },
+		ServesInOutage: func(ctx context.Context) bool { return m.base.server.Load().servesInOutage(ctx) },
 		Log:            log,
 		Trusted:        c.Trusted,
 		Stages:         &m.base.frontends.Stages,

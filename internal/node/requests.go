@@ -40,6 +40,12 @@ func (n *clusterStage) answer(ctx context.Context, from string, request []byte) 
 			return nil, errStarting
 		}
 		return s.answerBackends()
+	case nodemsg.Store:
+		s := n.server.Load()
+		if s == nil {
+			return nil, errStarting
+		}
+		return []byte(s.storeUse(ctx)), nil
 	case nodemsg.Migration:
 		s := n.server.Load()
 		if s == nil {

@@ -4,10 +4,12 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"slices"
 
 	"github.com/starling-mail/starling/internal/auth"
 	"github.com/starling-mail/starling/internal/config"
 	"github.com/starling-mail/starling/internal/lmtp"
+	"github.com/starling-mail/starling/internal/proxy/placement"
 	"github.com/starling-mail/starling/mailbox"
 )
 
@@ -86,6 +88,18 @@ func (p *Proxy) RefuseElsewhere(name string, u mailbox.User, err error) error {
 		return &mailbox.Error{Kind: mailbox.Unavailable, Op: "recipient", Text: "the backend of this user is not configured"}
 	}
 	return err
+}
+
+// ServesAll reports whether every name belongs to a backend. Otherwise any address may be the alias of a
+// local user.
+func (p *Proxy) ServesAll() bool {
+	c := p.o.Config()
+	takesAll := func(u config.Upstream) bool { return slices.Contains(u.Users, "*") }
+	if len(c.Proxy.Local) > 0 || !slices.ContainsFunc(c.Upstreams, takesAll) {
+		return false
+	}
+	// Without a director, the records of migrations are not known.
+	return p.director != nil && p.director.PlacedUpstreams()[string(placement.Local)] == 0
 }
 
 // isDetailOfLocal reports whether a name is that of a local user with a detail, as in ada+lists@example.org.

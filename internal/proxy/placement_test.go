@@ -240,3 +240,28 @@ func TestTargetIsMissingInConfiguration(t *testing.T) {
 		t.Errorf("got %v, want no route to the source", err)
 	}
 }
+
+// TestServesAll: one name that may be local suffices to make every recipient depend on the store.
+func TestServesAll(t *testing.T) {
+	for name, c := range map[string]struct {
+		users, local []string
+		migrated     bool
+		want         bool
+	}{
+		"all users":       {users: []string{"*"}, want: true},
+		"one domain":      {users: []string{"*@example.org"}},
+		"a local user":    {users: []string{"*"}, local: []string{"bob@example.org"}},
+		"a migrated user": {users: []string{"*"}, migrated: true},
+	} {
+		p := start(t, "address = 'a'", nil)
+		p.o.Config().Upstreams[0].Users = c.users
+		p.o.Config().Proxy.Local = c.local
+		if c.migrated {
+			_, err := p.director.(*director.Director).Place(t.Context(), placement.Record{User: migrant, Place: placement.Local})
+			must(t, err)
+		}
+		if got := p.ServesAll(); got != c.want {
+			t.Errorf("%s: got %v, want %v", name, got, c.want)
+		}
+	}
+}

@@ -51,6 +51,7 @@ type Director interface {
 	AdmitMessage(*director.Hold) error
 	MovedTo(account string) (upstream string)
 	PlacementOf(name string) placement.Record
+	PlacedUpstreams() map[string]int
 }
 
 // A Proxy finds the routes of logins and deliveries. Any number of goroutines may use it.

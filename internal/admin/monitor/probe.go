@@ -3,6 +3,7 @@ package monitor
 import (
 	"context"
 	"errors"
+	"fmt"
 	"sync"
 	"time"
 )
@@ -10,11 +11,19 @@ import (
 // errSilent is the result of a probe without an answer in time.
 var errSilent = errors.New("no answer in time")
 
+// errTolerated marks a failure of the check that probe.tolerates has accepted.
+var errTolerated = errors.New("the node stays ready for the users of its backends")
+
+// toleranceLife is how long such a failure is the answer while the check runs again. Load balancers would
+// not wait for a store that hangs.
+const toleranceLife = 15 * time.Second
+
 // A probe runs a check on behalf of many callers. Only one call runs at a time, and its answer is
 // reused for the duration life. If the check never returns, it occupies one goroutine, and each
 // caller waits until the timeout.
 type probe struct {
 	check         func(context.Context) error
+	tolerates     func(context.Context) bool // judges a failure of check; may be nil
 	timeout, life time.Duration
 	ctx           context.Context // ends at close
 	cancel        context.CancelFunc
@@ -58,6 +67,9 @@ func (p *probe) close(ctx context.Context) error {
 // before the timeout.
 func (p *probe) ask(ctx context.Context) error {
 	a := p.current()
+	if err := p.toleratedFailure(a); err != nil {
+		return err
+	}
 	select {
 	case <-a.done:
 		return a.err
@@ -66,6 +78,17 @@ func (p *probe) ask(ctx context.Context) error {
 	case <-ctx.Done():
 		return context.Cause(ctx)
 	}
+}
+
+// toleratedFailure returns the last error if it was tolerated a moment ago, and the answer next is not ready.
+func (p *probe) toleratedFailure(next *answer) error {
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	isRecent := p.last != nil && time.Since(p.last.at) < toleranceLife
+	if next == p.running && isRecent && errors.Is(p.last.err, errTolerated) {
+		return p.last.err
+	}
+	return nil
 }
 
 // current returns the answer of the running call, if there is one. Otherwise it returns the last
@@ -85,6 +108,9 @@ func (p *probe) current() *answer {
 		ctx, cancel := context.WithTimeout(p.ctx, p.timeout)
 		defer cancel()
 		err := p.check(ctx)
+		if err != nil && p.tolerates != nil && p.tolerates(p.ctx) {
+			err = fmt.Errorf("%w; %w", err, errTolerated)
+		}
 		p.mu.Lock()
 		defer p.mu.Unlock()
 		a.at = time.Now()

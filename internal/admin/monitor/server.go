@@ -30,6 +30,9 @@ type Options struct {
 	Store        func(context.Context) error
 	ProbeTimeout time.Duration // time limit for Store; its answer is valid for ProbeLife
 	ProbeLife    time.Duration
+	// ServesInOutage, if set, is called after an error of Store. It reports whether clients should come
+	// nevertheless, because no other node could do better. It may take a few seconds.
+	ServesInOutage func(context.Context) bool
 
 	Trusted        []netip.Prefix // addresses that may connect
 	MaxConnections int
@@ -62,6 +65,7 @@ const maxHeader = 16 << 10
 // and all other paths 503, and the Server calls no function of o.
 func NewStarting(o Options) *Server {
 	s := &Server{o: o, probe: newProbe(o.Store, o.ProbeTimeout, o.ProbeLife)}
+	s.probe.tolerates = o.ServesInOutage
 	s.http = &http.Server{
 		Handler:        http.HandlerFunc(s.answer),
 		ReadTimeout:    o.Timeout,
@@ -143,6 +147,10 @@ func (s *Server) ready(w http.ResponseWriter, r *http.Request) {
 		s.o.Log.Warn().Err(err).Msg("the store is not ready")
 	case wasAway && !away:
 		s.o.Log.Info().Msg("the store is ready again")
+	}
+	if errors.Is(err, errTolerated) {
+		say(w, http.StatusOK, "ready, but the store is not available")
+		return
 	}
 	if err != nil {
 		say(w, http.StatusServiceUnavailable, "the store is not available") // only the log has the cause

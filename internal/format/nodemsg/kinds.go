@@ -30,6 +30,9 @@ const ConsoleLogout = 'o'
 // Backends asks which backends a node cannot use, for package internal/node.
 const Backends = 'b'
 
+// Store asks whether a node can use the store, for package internal/node.
+const Store = 'd'
+
 // Migration checks, pauses and resumes a user who is being migrated, for package internal/node.
 const Migration = 'm'
 
