@@ -4,6 +4,7 @@ import (
 	"testing"
 
 	"github.com/starling-mail/starling/imapserver"
+	"github.com/starling-mail/starling/internal/auth"
 	"github.com/starling-mail/starling/mailbox"
 )
 
@@ -12,7 +13,7 @@ import (
 func TestChangesThatTakeNothingAway(t *testing.T) {
 	h := newHost(t, imapserver.DefaultSettings())
 	h.change(mailbox.UserChange{Password: new("old"), Aliases: &[]string{"info"}})
-	c := h.shaped()(func(*mailbox.User) {})
+	c := h.shaped()(func(*auth.Login) {})
 	h.change(mailbox.UserChange{Admin: new(false)})
 	if err := h.store.RenewPassword(t.Context(), "alice", "old", "renewed"); err != nil {
 		t.Fatal(err)
@@ -28,7 +29,7 @@ func TestLostEventOfDemotion(t *testing.T) {
 	h := newHost(t, imapserver.DefaultSettings())
 	h.change(mailbox.UserChange{Admin: new(true)})
 	login := h.shaped()
-	admin, phone := login(func(*mailbox.User) {}), login(func(u *mailbox.User) { u.Admin = false })
+	admin, phone := login(func(*auth.Login) {}), login(func(l *auth.Login) { l.Admin = false })
 	if err := h.store.UpdateUser(t.Context(), "alice", mailbox.UserChange{Admin: new(false)}); err != nil {
 		t.Fatal(err)
 	}

@@ -13,7 +13,7 @@ import (
 type ApplePush interface {
 	// Seal returns a number that stands for the password of a successful login, or 0 if this login
 	// cannot register a device. It does not wait.
-	Seal(u *mailbox.User, shown auth.Credentials) uint64
+	Seal(l *auth.Login, shown auth.Credentials) uint64
 	// Register adds or renews a device, and returns the topic on which it must listen. The mailboxes
 	// exist, and belong to the user; those of a relayed client are not checked.
 	Register(ctx context.Context, user string, seal uint64, a imapwire.ApplePush, spelling imapwire.Spelling) (topic string, err error)

@@ -9,7 +9,6 @@ import (
 	"github.com/starling-mail/starling/imapserver"
 	"github.com/starling-mail/starling/internal/auth"
 	"github.com/starling-mail/starling/internal/format/imapwire"
-	"github.com/starling-mail/starling/mailbox"
 )
 
 // A registration is a call of fakeDevices.Register.
@@ -21,8 +20,8 @@ type registration struct {
 // fakeDevices implements imapserver.ApplePush.
 type fakeDevices chan registration
 
-func (fakeDevices) Seal(*mailbox.User, auth.Credentials) uint64 { return 1 }
-func (fakeDevices) Refused(context.Context, auth.Credentials)   {}
+func (fakeDevices) Seal(*auth.Login, auth.Credentials) uint64 { return 1 }
+func (fakeDevices) Refused(context.Context, auth.Credentials) {}
 
 func (d fakeDevices) Register(_ context.Context, _ string, _ uint64, a imapwire.ApplePush, s imapwire.Spelling) (string, error) {
 	d <- registration{mailboxes: a.Mailboxes, spelling: s}

@@ -26,12 +26,13 @@ type tokenAuth struct {
 
 func (tokenAuth) Mechanisms() []string { return append(auth.Mechanisms(), auth.OAuthBearer) }
 
-func (a tokenAuth) LoginAs(ctx context.Context, _ netip.Addr, c auth.Credentials) (mailbox.User, error) {
+func (a tokenAuth) Authenticate(ctx context.Context, _ netip.Addr, c auth.Credentials) (auth.Login, error) {
 	if c.Token != "good" {
-		return mailbox.User{}, a.err
+		return auth.Login{}, a.err
 	}
-	*c.Until = time.Now().Add(time.Hour)
-	return a.store.User(ctx, c.User)
+	login, err := fakes.LoginOf(a.store.User(ctx, c.User))
+	login.Expires = time.Now().Add(time.Hour)
+	return login, err
 }
 
 // TestOAuthBearer tests logins with the SASL mechanism OAUTHBEARER (RFC 7628 §3.2).

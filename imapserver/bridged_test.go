@@ -5,7 +5,6 @@ import (
 	"slices"
 	"strings"
 	"testing"
-	"time"
 
 	"github.com/starling-mail/starling/imapserver"
 	"github.com/starling-mail/starling/internal/auth"
@@ -27,9 +26,9 @@ func TestBridgedLoginEnds(t *testing.T) {
 	}
 	login, onUpstream := h.shaped(), mailbox.NewAccountID()
 	bridged := func(hash string, during func()) *client {
-		return login(func(u *mailbox.User) {
-			u.Account, u.Created = onUpstream, time.Time{}
-			u.Password, u.Credential = hash, lastingCredential{}
+		return login(func(l *auth.Login) {
+			l.Account, l.OnBackend, l.Credential = onUpstream, true, lastingCredential{}
+			l.Method, l.Hash = auth.ByAppPassword, hash
 			during()
 		})
 	}
@@ -56,9 +55,9 @@ func TestReadOnlyClient(t *testing.T) {
 	h := newHost(t, imapserver.DefaultSettings())
 	h.deliver(2, 100)
 	login := h.shaped()
-	writer := login(func(*mailbox.User) {})
-	reader := login(func(u *mailbox.User) {
-		u.AppPassword = &mailbox.AppPassword{Protocols: []string{auth.ProtocolIMAPRead}}
+	writer := login(func(*auth.Login) {})
+	reader := login(func(l *auth.Login) {
+		l.AppPassword = &mailbox.AppPassword{Protocols: []string{auth.ProtocolIMAPRead}}
 	})
 	writer.ok("APPEND INBOX (\\Deleted) {8+}\r\nA: b\r\n\r\n")
 	const status = "STATUS INBOX (MESSAGES RECENT UNSEEN)"

@@ -14,26 +14,27 @@ import (
 
 // This file has the user of a client, and decides whether its login is still valid.
 
-// A connUser has the fields of a mailbox.User that a connection needs.
+// A connUser has the fields of an auth.Login that a connection keeps. The whole value would make idle
+// connections larger.
 type connUser struct {
 	Name    string
 	Account mailbox.AccountID
 	Admin   bool
-	Agent   *mailbox.User
+	Agent   *auth.Agent
 	aliases *connAliases // nil if the user had none at the login
 	// appPassword is the one with which the client has logged in, or nil.
 	appPassword *mailbox.AppPassword
 }
 
-func newConnUser(u *mailbox.User, usedAliases []string) connUser {
+func newConnUser(l *auth.Login) connUser {
 	return connUser{
-		Name:    u.Name,
-		Account: u.Account,
-		Admin:   u.Admin,
-		Agent:   u.Agent,
-		aliases: newConnAliases(u.Aliases, usedAliases),
+		Name:    l.Name,
+		Account: l.Account,
+		Admin:   l.Admin,
+		Agent:   l.Agent,
+		aliases: newConnAliases(l.Aliases, l.UsedAliases),
 
-		appPassword: u.AppPassword,
+		appPassword: l.AppPassword,
 	}
 }
 
@@ -134,8 +135,8 @@ func (c *client) outdated(u mailbox.User, err error) *byeError {
 	return c.compareUser(u, err, c.loggedInWith)
 }
 
-// compareUser is outdated with a value for logincheck.Login.Used.
-func (c *client) compareUser(u mailbox.User, err error, used func(hash string) bool) *byeError {
+// compareUser is outdated with another comparison of passwords.
+func (c *client) compareUser(u mailbox.User, err error, used logincheck.Used) *byeError {
 	return c.applyVerdict(c.checkLogin(u, err, used), &u)
 }
 
@@ -150,17 +151,16 @@ func (c *client) applyVerdict(verdict logincheck.Verdict, u *mailbox.User) *byeE
 }
 
 // checkLogin compares the login with u, and changes nothing.
-func (c *client) checkLogin(u mailbox.User, err error, used func(hash string) bool) logincheck.Verdict {
-	login := logincheck.Login{
-		Name:    c.user.Name,
-		Account: c.user.Account,
-		Aliases: c.user.aliases.usedForLogin(),
-		Admin:   c.user.Admin,
-		Agent:   c.user.Agent,
-		Bridged: c.bridged(),
-		Used:    used,
+func (c *client) checkLogin(u mailbox.User, err error, used logincheck.Used) logincheck.Verdict {
+	login := auth.Login{
+		Name:        c.user.Name,
+		Account:     c.user.Account,
+		UsedAliases: c.user.aliases.usedForLogin(),
+		Admin:       c.user.Admin,
+		Agent:       c.user.Agent,
+		OnBackend:   c.bridged(),
 	}
-	return login.Compare(c.loginCtx(), c.srv.opts.Store, u, err)
+	return logincheck.Compare(c.loginCtx(), c.srv.opts.Store, &login, used, u, err)
 }
 
 // dropAliases takes the aliases from the connection that its user no longer has. It reports whether

@@ -64,7 +64,7 @@ func startLateNode(t *testing.T, isShared bool) *lateNode {
 		Sharing:     n.watcher,
 		SharedStore: isShared,
 		IsRehash:    func(_ context.Context, stored, earlier string) bool { return stored == rehashed(earlier) },
-		Auth:        &cachingAuth{store: n.admin, users: make(map[string]mailbox.User)},
+		Auth:        &cachingAuth{store: n.admin, logins: make(map[string]auth.Login)},
 		Settings:    imapserver.DefaultSettings(),
 		Log:         zerolog.Nop(),
 	})
@@ -237,36 +237,41 @@ type cachingAuth struct {
 	fakes.PlainLogins
 	store mailstore.Store
 
-	mu    sync.Mutex
-	users map[string]mailbox.User
+	mu     sync.Mutex
+	logins map[string]auth.Login
 }
 
 func (*cachingAuth) Mechanisms() []string { return auth.Mechanisms() }
 
-func (a *cachingAuth) LoginAs(ctx context.Context, _ netip.Addr, c auth.Credentials) (mailbox.User, error) {
+func (a *cachingAuth) Authenticate(ctx context.Context, _ netip.Addr, c auth.Credentials) (auth.Login, error) {
 	a.mu.Lock()
 	defer a.mu.Unlock()
 	key := c.User + " " + c.Password
-	if u, isCached := a.users[key]; isCached {
-		return u, nil
+	if l, isCached := a.logins[key]; isCached {
+		return l, nil
 	}
 	name, agentName, hasAgent := strings.Cut(c.User, "*")
 	u, err := a.store.User(ctx, name)
 	if err != nil {
-		return u, err
+		return auth.Login{}, err
+	}
+	l := auth.NewLogin(u, auth.ByPassword)
+	if name != u.Name {
+		l.UsedAliases = []string{name}
 	}
 	if c.Password == "app" {
-		u.AppPassword = &u.AppPasswords[0]
-		u.Password = u.AppPassword.Hash
+		l.Method = auth.ByAppPassword
+		l.AppPassword = &u.AppPasswords[0]
+		l.Hash = l.AppPassword.Hash
 	}
 	if hasAgent {
 		agent, err := a.store.User(ctx, agentName)
 		if err != nil {
-			return u, err
+			return auth.Login{}, err
 		}
-		u.Agent = &agent
-		u.Password = agent.Password
+		l.Agent = &auth.Agent{Name: agent.Name, Account: agent.Account}
+		l.Hash = agent.Password
 	}
-	a.users[key] = u
-	return u, nil
+	a.logins[key] = l
+	return l, nil
 }

@@ -52,12 +52,12 @@ type storedLogin struct {
 	confirmed uint64
 }
 
-func (s *Server) newStoredLogin(l *login) *storedLogin {
-	stored := &storedLogin{userMark: s.markOf(l.user.Name), confirmed: l.lastChange}
-	stored.hash.Store(new(l.user.Password))
+func (s *Server) newStoredLogin(l *verifiedLogin) *storedLogin {
+	stored := &storedLogin{userMark: s.markOf(l.Name), confirmed: l.lastChange}
+	stored.hash.Store(new(l.Hash))
 	stored.agentMark = stored.userMark
-	if l.user.Agent != nil {
-		stored.agentMark = s.markOf(l.user.Agent.Name)
+	if l.Agent != nil {
+		stored.agentMark = s.markOf(l.Agent.Name)
 	}
 	return stored
 }

@@ -126,8 +126,8 @@ func TestCompareUsers(t *testing.T) {
 func TestCompareWithoutPassword(t *testing.T) {
 	h := newHost(t, imapserver.DefaultSettings())
 	login := h.shaped()
-	local := login(func(*mailbox.User) {})
-	foreign := login(func(u *mailbox.User) { u.Created = time.Time{} })
+	local := login(func(*auth.Login) {})
+	foreign := login(func(l *auth.Login) { l.Method, l.OnBackend = auth.ByBackend, true })
 	h.server.CompareUsers()
 	local.ok("NOOP")
 	if err := h.store.RemoveUser(t.Context(), "alice"); err != nil {
@@ -145,8 +145,8 @@ type changingAuth struct {
 	change func()
 }
 
-func (a *changingAuth) LoginAs(ctx context.Context, remote netip.Addr, c auth.Credentials) (mailbox.User, error) {
-	u, err := a.fakeAuth.LoginAs(ctx, remote, c)
+func (a *changingAuth) Authenticate(ctx context.Context, remote netip.Addr, c auth.Credentials) (auth.Login, error) {
+	u, err := a.fakeAuth.Authenticate(ctx, remote, c)
 	a.change()
 	return u, err
 }
@@ -295,7 +295,7 @@ func TestAppPasswordRevoked(t *testing.T) {
 	}
 	login, clients := h.shaped(), make(map[string]*client)
 	for _, hash := range []string{"own", "phone", "tablet"} {
-		clients[hash] = login(func(u *mailbox.User) { u.Password = hash })
+		clients[hash] = login(func(l *auth.Login) { l.Hash = hash })
 	}
 	h.change(mailbox.UserChange{Password: new("new")})
 	clients["own"].ended("* BYE [EXPIRED] the password was changed")
@@ -344,7 +344,7 @@ func TestAgent(t *testing.T) {
 	}
 	change(mailbox.UserChange{Admin: new(true)})
 	login := h.shaped()
-	asBob := func(u *mailbox.User) { u.Password, u.Agent = "bob's", &mailbox.User{Name: "bob", Account: bob.Account} }
+	asBob := func(l *auth.Login) { l.Hash, l.Agent = "bob's", &auth.Agent{Name: "bob", Account: bob.Account} }
 	c := login(asBob)
 	h.change(mailbox.UserChange{Password: new("new")})
 	c.ok("NOOP")
@@ -368,19 +368,18 @@ func TestAgent(t *testing.T) {
 // A shapedAuth changes the result of each login by the function shape.
 type shapedAuth struct {
 	fakeAuth
-	shape atomic.Pointer[func(*mailbox.User)]
+	shape atomic.Pointer[func(*auth.Login)]
 }
 
-func (a *shapedAuth) LoginAs(ctx context.Context, remote netip.Addr, c auth.Credentials) (mailbox.User, error) {
-	u, err := a.fakeAuth.LoginAs(ctx, remote, c)
-	u.AppPasswords = nil
+func (a *shapedAuth) Authenticate(ctx context.Context, remote netip.Addr, c auth.Credentials) (auth.Login, error) {
+	u, err := a.fakeAuth.Authenticate(ctx, remote, c)
 	(*a.shape.Load())(&u)
 	return u, err
 }
 
 // shaped starts the server again. The returned function logs alice in, and lets shape change the
-// mailbox.User that the server gets from this login.
-func (h *host) shaped() func(shape func(*mailbox.User)) *client {
+// auth.Login that the server gets from this login.
+func (h *host) shaped() func(shape func(*auth.Login)) *client {
 	h.t.Helper()
 	h.shutdown()
 	a := &shapedAuth{fakeAuth: fakeAuth{store: h.store}}
@@ -391,7 +390,7 @@ func (h *host) shaped() func(shape func(*mailbox.User)) *client {
 	}
 	h.closed = false
 	addr := h.listen(imapserver.ListenerOptions{})
-	return func(shape func(*mailbox.User)) *client {
+	return func(shape func(*auth.Login)) *client {
 		h.t.Helper()
 		a.shape.Store(&shape)
 		return h.login(addr)

@@ -6,6 +6,7 @@ import (
 	"testing"
 
 	"github.com/starling-mail/starling/imapserver"
+	"github.com/starling-mail/starling/internal/auth"
 	"github.com/starling-mail/starling/internal/mailstore"
 	"github.com/starling-mail/starling/mailbox"
 )
@@ -29,7 +30,7 @@ func TestFilterDelivers(t *testing.T) {
 	h.options.Store, h.options.Filters = store, []string{"sieve", "Filter@example.org", "alice"}
 	login := h.shaped()
 	for agent, want := range map[string]bool{"sieve@example.org": true, "filter@example.org": true, "filter@example.net": false, "root": false, "": false} {
-		c := login(func(u *mailbox.User) {
+		c := login(func(l *auth.Login) {
 			if agent == "" {
 				return
 			}
@@ -37,7 +38,7 @@ func TestFilterDelivers(t *testing.T) {
 			if err != nil {
 				t.Error(err)
 			}
-			u.Agent = &admin
+			l.Agent = &auth.Agent{Name: admin.Name, Account: admin.Account}
 		})
 		c.ok("APPEND INBOX {4+}\r\nText")
 		if store.last.Load() != want {

@@ -97,11 +97,11 @@ func (*oneUser) Mechanisms() []string {
 	return append(auth.Mechanisms(), auth.OAuthBearer, auth.XOAuth2)
 }
 
-func (u *oneUser) LoginAs(_ context.Context, _ netip.Addr, c auth.Credentials) (mailbox.User, error) {
+func (u *oneUser) Authenticate(_ context.Context, _ netip.Addr, c auth.Credentials) (auth.Login, error) {
 	if c.Password != "secret" {
-		return mailbox.User{}, auth.ErrCredentials
+		return auth.Login{}, auth.ErrCredentials
 	}
-	return *u.Load(), nil
+	return fakes.LoginOf(*u.Load(), nil)
 }
 
 // preludes bring a connection into each of its states.

@@ -376,8 +376,8 @@ type credentialAuth struct {
 	credential mailbox.Credential
 }
 
-func (a credentialAuth) LoginAs(ctx context.Context, from netip.Addr, c auth.Credentials) (mailbox.User, error) {
-	user, err := a.fakeAuth.LoginAs(ctx, from, c)
+func (a credentialAuth) Authenticate(ctx context.Context, from netip.Addr, c auth.Credentials) (auth.Login, error) {
+	user, err := a.fakeAuth.Authenticate(ctx, from, c)
 	user.Credential = a.credential
 	return user, err
 }

@@ -7,6 +7,7 @@ import (
 	"github.com/rs/zerolog"
 
 	"github.com/starling-mail/starling/imapserver"
+	"github.com/starling-mail/starling/internal/auth"
 	"github.com/starling-mail/starling/internal/mailstore/sharing"
 	"github.com/starling-mail/starling/mailbox"
 )
@@ -66,9 +67,9 @@ func TestFilterNeedsPost(t *testing.T) {
 		{filter, person, "Own", "OK"},
 		{root, keeper, "Closed", "OK"},
 	} {
-		client := login(func(u *mailbox.User) {
-			*u = c.user
-			u.Agent = &c.agent
+		client := login(func(l *auth.Login) {
+			*l = auth.NewLogin(c.user, auth.ByPassword)
+			l.Agent = &auth.Agent{Name: c.agent.Name, Account: c.agent.Account}
 		})
 		_, tagged := client.do("APPEND " + c.mailbox + " {4+}\r\nText")
 		if !strings.Contains(tagged, c.want) {

@@ -16,6 +16,7 @@ import (
 	"github.com/starling-mail/starling/internal/auth"
 	"github.com/starling-mail/starling/internal/network/nonblock"
 	"github.com/starling-mail/starling/internal/proxy/imaprelay"
+	"github.com/starling-mail/starling/internal/testsupport/fakes"
 	"github.com/starling-mail/starling/mailbox"
 )
 
@@ -61,10 +62,10 @@ type relayAuth struct {
 	h *relayHost
 }
 
-func (a relayAuth) LoginAs(context.Context, netip.Addr, auth.Credentials) (mailbox.User, error) {
+func (a relayAuth) Authenticate(context.Context, netip.Addr, auth.Credentials) (auth.Login, error) {
 	user := a.h.user
 	user.Credential = <-a.h.backends
-	return user, nil
+	return fakes.LoginOf(user, nil)
 }
 
 // A fakeRelayed implements imaprelay.Backend and imaprelay.Conn.

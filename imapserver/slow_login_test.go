@@ -7,7 +7,6 @@ import (
 
 	"github.com/starling-mail/starling/imapserver"
 	"github.com/starling-mail/starling/internal/auth"
-	"github.com/starling-mail/starling/mailbox"
 )
 
 // A slowAuth checks credentials only after the test has closed the channel named may.
@@ -16,10 +15,10 @@ type slowAuth struct {
 	began, may chan struct{}
 }
 
-func (a slowAuth) LoginAs(ctx context.Context, remote netip.Addr, c auth.Credentials) (mailbox.User, error) {
+func (a slowAuth) Authenticate(ctx context.Context, remote netip.Addr, c auth.Credentials) (auth.Login, error) {
 	a.began <- struct{}{}
 	<-a.may
-	return a.Authenticator.LoginAs(ctx, remote, c)
+	return a.Authenticator.Authenticate(ctx, remote, c)
 }
 
 // TestSlowLoginAmongStrangers shows that a user can log in while strangers use up all allowed

@@ -14,6 +14,7 @@ import (
 
 	"github.com/starling-mail/starling/eventbus"
 	"github.com/starling-mail/starling/imapserver"
+	"github.com/starling-mail/starling/internal/auth"
 	"github.com/starling-mail/starling/internal/frontend"
 	"github.com/starling-mail/starling/internal/mailstore"
 	"github.com/starling-mail/starling/internal/mailstore/memory"
@@ -168,7 +169,7 @@ func serveRecorded(t *testing.T, credential mailbox.Credential) (*imaptest.Liste
 		}
 	}
 	logins := &shapedAuth{fakeAuth: fakeAuth{store: store}}
-	logins.shape.Store(new(func(u *mailbox.User) { u.Credential = credential }))
+	logins.shape.Store(new(func(l *auth.Login) { l.Credential = credential }))
 	trackers := tracker.New(tracker.Options{Store: store, Bus: bus, Log: zerolog.Nop()})
 	frontends := new(frontend.Set)
 	server, err := imapserver.New(imapserver.Options{

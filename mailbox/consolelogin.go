@@ -7,6 +7,9 @@ type ConsoleLogin struct {
 	Key   string    `json:"key"` // identifies the login, and does not reveal the secret in the browser's cookie
 	Began time.Time `json:"began"`
 	Used  time.Time `json:"used"`
+	// EncryptedHash is User.Password as Key was derived from it, encrypted with the secret in the cookie.
+	// It lets the login outlast a new hash of the same password. It may be empty.
+	EncryptedHash string `json:"encrypted_hash,omitempty"`
 	// Source is set if a login source has verified the password. Its Password is derived from the
 	// secret in the cookie too, so that the store reveals nothing about the password.
 	Source SourceLogin `json:"source,omitzero"`

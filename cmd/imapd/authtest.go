@@ -207,9 +207,9 @@ func (h accountsHere) User(_ context.Context, name string) (mailbox.User, error)
 	}
 	found := mailbox.User{Name: u.Name}
 	if u.HasPassword {
-		found.Password = "unknown"
+		found.Password, err = h.app.storedHash(u.Name)
 	}
-	return found, nil
+	return found, err
 }
 
 // Add implements source.Accounts.
@@ -231,20 +231,28 @@ func (a *app) storedUser(name string) (*admin.User, error) {
 	return nil, err
 }
 
+// storedHash returns the hash of a user's password in the store without its lock, or "".
+func (a *app) storedHash(name string) (string, error) {
+	users, err := all(a, admin.ExportUsers{})
+	if err != nil {
+		return "", err
+	}
+	for _, listed := range users {
+		if listed.Name == name {
+			return listed.Secret.Unlock().Hash, nil
+		}
+	}
+	return "", nil
+}
+
 // testStored tests a user who has a password in the store, and returns the answer in words.
 func (a *app) testStored(ctx context.Context, hashes *auth.Hasher, u *admin.User, password string) (answer string, ok bool, err error) {
 	if password == "" {
 		return "has a password here, so no source is asked", true, nil
 	}
-	users, err := all(a, admin.ExportUsers{})
+	hash, err := a.storedHash(u.Name)
 	if err != nil {
 		return "", false, err
-	}
-	hash := ""
-	for _, listed := range users {
-		if listed.Name == u.Name {
-			hash = listed.Secret.Unlock().Hash
-		}
 	}
 	ok, err = hashes.Verify(ctx, hash, password)
 	if err != nil {

@@ -37,9 +37,9 @@ type Server struct {
 // Mechanisms implements imapserver.Authenticator.
 func (s Server) Mechanisms() []string { return s.SASL }
 
-// LoginAs implements imapserver.Authenticator.
-func (s Server) LoginAs(ctx context.Context, remote netip.Addr, c auth.Credentials) (mailbox.User, error) {
-	return s.Verify(ctx, remote, c)
+// Authenticate implements imapserver.Authenticator.
+func (s Server) Authenticate(ctx context.Context, remote netip.Addr, c auth.Credentials) (auth.Login, error) {
+	return fakes.LoginOf(s.Verify(ctx, remote, c))
 }
 
 // Serve starts a server. The function stop, or else the end of the test, ends it and closes its store

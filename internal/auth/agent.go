@@ -2,51 +2,53 @@ package auth
 
 import (
 	"context"
-	"strings"
 
 	"github.com/starling-mail/starling/mailbox"
 )
 
-// splitAgent separates the two names in "alice*root": the administrator root logs in for alice.
-// Many mail programs cannot send an authorization identity, and Dovecot accepts this form too.
-func (a *Authenticator) splitAgent(c Credentials) Credentials {
-	user, agent, ok := strings.Cut(c.User, "*")
-	if !ok || user == "" || agent == "" || !a.o.AdminLogin || c.Identity != "" {
-		return c
+// authorize applies the authorization identity of a request to the login of its verified user.
+func (a *Authenticator) authorize(ctx context.Context, r request, own Login) (Login, error) {
+	if !r.mayActForOther() || own.hasName(r.identity) {
+		return own, nil
 	}
-	name, err := a.o.Names.Normalize(c.User)
-	if err == nil && a.isUpstream(name) {
-		return c // the backend may know this form too
+	if a.isUpstream(r.sentName) {
+		if r.Proof != nil { // checked locally, so the backend has not seen the identity
+			return Login{}, errMayNotAct
+		}
+		return own, nil // the backend has checked the identity
 	}
-	c.Identity = user
-	c.User = agent
-	return c
+	l, err := a.actFor(ctx, r, own)
+	if mailbox.KindOf(err) == mailbox.NoPerm {
+		a.o.Log.Info().Str("remote", r.remote.String()).Str("user", own.Name).Str("authzid", shorten(r.Identity)).
+			Msg("login refused: the user may not act for somebody else")
+	}
+	return l, err
 }
 
-// actFor returns the user with the name identity, if the user u may act for this user: only
+// actFor turns the login of an agent into one for the user whom the request's identity names. Only
 // administrators may act for others, and not for other administrators. Otherwise the error is of
 // kind NoPerm.
-func (a *Authenticator) actFor(ctx context.Context, u mailbox.User, identity string) (mailbox.User, error) {
-	if !a.o.AdminLogin || !u.Admin {
-		return mailbox.User{}, errMayNotAct
+func (a *Authenticator) actFor(ctx context.Context, r request, agent Login) (Login, error) {
+	if !a.o.AdminLogin || !agent.Admin {
+		return Login{}, errMayNotAct
 	}
-	name, err := a.identityName(ctx, identity)
+	name, err := a.identityName(ctx, r)
 	if err != nil {
-		return mailbox.User{}, err
+		return Login{}, err
 	}
 	user, err := a.o.Users.User(ctx, name) // also a user who has left a source of users
 	switch {
 	case mailbox.KindOf(err) == mailbox.NonExistent, err == nil && (user.Admin || a.hasOAuthBridge(user.Name)):
-		return mailbox.User{}, errMayNotAct
+		return Login{}, errMayNotAct
 	case err != nil:
-		return mailbox.User{}, err
+		return Login{}, err
 	case user.Disabled:
-		return mailbox.User{}, ErrDisabled
+		return Login{}, ErrDisabled
 	}
-	// The server ends a connection when the hash in Password is no longer valid. This must depend
-	// on the administrator's password, not on the user's.
-	user.Password = u.Password
-	user.AppPasswords = nil
-	user.Agent = &mailbox.User{Name: u.Name, Account: u.Account}
-	return user, nil
+	l := NewLogin(user, agent.Method)
+	l.Agent = &Agent{Name: agent.Name, Account: agent.Account}
+	l.Hash = agent.Hash
+	l.Source = agent.Source
+	l.Expires = agent.Expires
+	return l, nil
 }

@@ -2,8 +2,6 @@ package auth
 
 import (
 	"testing"
-
-	"github.com/starling-mail/starling/mailbox"
 )
 
 // TestSplitAgent: a * separates two names only where an administrator may log in so.
@@ -28,7 +26,7 @@ func TestSplitAgent(t *testing.T) {
 		if c.split {
 			want = Credentials{User: "root", Identity: "alice"}
 		}
-		if got := s.splitAgent(c.sent); got.User != want.User || got.Identity != want.Identity {
+		if got := s.newRequest(testRemote, c.sent, nil); got.User != want.User || got.Identity != want.Identity {
 			t.Errorf("%q for %q: got %q for %q", c.sent.User, c.sent.Identity, got.User, got.Identity)
 		}
 	}
@@ -41,12 +39,9 @@ func TestAdminLoginNeedsItsSetting(t *testing.T) {
 		if _, err := s.Add(t.Context(), NewUser{Name: "root", Password: "master", Admin: true}); err != nil {
 			t.Fatal(err)
 		}
-		if _, err := s.AddAppPassword(t.Context(), "alice", mailbox.AppPassword{Name: "phone"}); err != nil {
-			t.Fatal(err)
-		}
-		u, err := s.LoginAs(t.Context(), testRemote, Credentials{User: "root", Password: "master", Identity: "alice"})
-		if (err == nil) != allowed || len(u.AppPasswords) > 0 {
-			t.Errorf("allowed %v: %v, with %d app passwords", allowed, err, len(u.AppPasswords))
+		_, err := s.Authenticate(t.Context(), testRemote, Credentials{User: "root", Password: "master", Identity: "alice"})
+		if (err == nil) != allowed {
+			t.Errorf("allowed %v: %v", allowed, err)
 		}
 	}
 }

@@ -2,6 +2,7 @@ package auth
 
 import (
 	"context"
+	"errors"
 	"slices"
 	"time"
 
@@ -11,43 +12,46 @@ import (
 // useEvery is the shortest time between two recorded uses of an app password.
 const useEvery = time.Hour
 
-// verifyAppPassword checks an app password. The result known is false if the user has no such app
-// password: then the client may have sent the user's own password. With ErrCredentials,
-// verifyAppPassword also returns the reason, in one word.
+// errNotIssued means that the user has no such app password: the client may have sent the user's own
+// password.
+var errNotIssued = errors.New("not an app password of this user")
+
+// verifyAppPassword checks an app password of a local user, or returns errNotIssued.
 //
 // The cache does not store these logins, so a revoked app password is refused immediately.
 // Computing the hash takes less than a microsecond.
-func (a *Authenticator) verifyAppPassword(ctx context.Context, r request) (u mailbox.User, reason string, known bool, err error) {
+func (a *Authenticator) verifyAppPassword(ctx context.Context, r request) (Login, error) {
 	hash, ok := hashAppPassword(r.Password)
 	if !ok || r.name == "" {
-		return u, "", false, nil
+		return Login{}, errNotIssued
 	}
-	u, err = a.usersFor(r.Credentials).User(ctx, r.name)
+	u, err := a.usersFor(r.Credentials).User(ctx, r.name)
 	if mailbox.KindOf(err) == mailbox.Unavailable && a.hasAppPassword(ctx, r.name, hash) {
-		return mailbox.User{}, "", true, err // a source would call it a wrong password
+		return Login{}, err // a source would call it a wrong password
 	}
 	if _, forOAuth := findAppPassword(u, oauthMark+hash); forOAuth && !a.hasOAuthBridge(u.Name) {
-		return mailbox.User{}, "", true, errNoOAuthBridge
+		return Login{}, errNoOAuthBridge
 	}
 	p, issued := findAppPassword(u, hash)
 	if migrated, forMaster := findAppPassword(u, masterMark+hash); forMaster {
 		if a.isUpstream(u.Name) { // the login has a local alias
-			return mailbox.User{}, "", false, nil
+			return Login{}, errNotIssued
 		}
 		if err := a.checkMigrated(ctx, u); err != nil {
-			return mailbox.User{}, "", true, err
+			return Login{}, err
 		}
 		p, issued = migrated, true
 	}
 	if err != nil || !issued {
-		return mailbox.User{}, "", false, nil // the caller looks for the user again, and reports the error
+		return Login{}, errNotIssued // the caller looks for the user again, and reports the error
 	}
-	reason, err = a.checkSourceHash(ctx, u, p)
-	if err != nil {
-		return mailbox.User{}, reason, true, err
+	if err := a.checkSourceHash(ctx, u, p); err != nil {
+		return Login{}, err
 	}
-	u, reason, err = a.useAppPassword(ctx, r, u, p)
-	return u, reason, true, err
+	if err := a.useAppPassword(ctx, r, u, p); err != nil {
+		return Login{}, err
+	}
+	return newAppPasswordLogin(u, p), nil
 }
 
 // errAppPasswordEnded has a text for the client, because a source that only renews a hash causes it too.
@@ -55,20 +59,20 @@ var errAppPasswordEnded = &RefusedError{Err: ErrCredentials, Code: "AUTHENTICATI
 	Text: "this app password has ended, because the account's password has changed: revoke it, and create a new one"}
 
 // checkSourceHash returns an error if an app password has ended with the user's password in a source.
-func (a *Authenticator) checkSourceHash(ctx context.Context, u mailbox.User, p mailbox.AppPassword) (reason string, err error) {
+func (a *Authenticator) checkSourceHash(ctx context.Context, u mailbox.User, p mailbox.AppPassword) error {
 	if p.SourceHash == "" || !u.MayLogIn() { // useAppPassword has a better answer for those
-		return "", nil
+		return nil
 	}
 	state, err := a.o.Hasher.CompareSource(ctx, a.o.Sources, u.Name, p.SourceHash)
 	switch {
 	case err != nil:
-		return "", err
+		return err
 	case state == SourceLacksUser:
-		return "unknown-user", ErrCredentials
+		return wrongCredentials("unknown-user")
 	case state == SourceChanged:
-		return "app-password-ended", errAppPasswordEnded
+		return withReason("app-password-ended", errAppPasswordEnded)
 	}
-	return "", nil
+	return nil
 }
 
 // hasAppPassword asks only the store, and no source of users.
@@ -89,12 +93,7 @@ func findAppPassword(u mailbox.User, hash string) (mailbox.AppPassword, bool) {
 }
 
 // useAppPassword checks the limits of an app password that a client has sent, and records its use.
-func (a *Authenticator) useAppPassword(
-	ctx context.Context,
-	r request,
-	u mailbox.User,
-	p mailbox.AppPassword,
-) (_ mailbox.User, reason string, err error) {
+func (a *Authenticator) useAppPassword(ctx context.Context, r request, u mailbox.User, p mailbox.AppPassword) error {
 	protocol := ProtocolIMAP
 	switch {
 	case r.Protocol == ProtocolSMTP:
@@ -112,18 +111,13 @@ func (a *Authenticator) useAppPassword(
 	case !permits(u.From, r.remote):
 		return a.refuse(ctx, r.Password, "address")
 	case !u.MayLogIn():
-		return u, "", ErrDisabled
+		return ErrDisabled
 	}
 	if a.o.Used != nil && time.Since(p.Used) >= useEvery {
 		now := time.Now().UTC().Truncate(time.Second)
 		a.o.Used(u.Name, mailbox.AppPasswordUse{Hash: p.Hash, At: now, Address: r.remote.Unmap()})
 	}
-	// The server ends a connection when the hash in Password is no longer valid: here, when the app
-	// password is revoked.
-	u.Password = p.Hash
-	u.AppPassword = &p
-	u.Admin = false // a stolen phone must not give access to the mail of others
-	return u, "", nil
+	return nil
 }
 
 // mayBeFilterServer reports whether a login may come from the Dovecot of "imapd setup --sieve". It checks the

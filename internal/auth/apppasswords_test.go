@@ -56,8 +56,8 @@ func TestAppPasswords(t *testing.T) {
 		{"from another address", testRemote, printer, ProtocolSMTP, ErrCredentials},
 		{"over a Unix socket", netip.Addr{}, printer, ProtocolSMTP, ErrCredentials},
 	} {
-		u, err := s.LoginAs(t.Context(), c.remote, Credentials{User: "alice", Password: c.password, Protocol: c.protocol})
-		if !errors.Is(err, c.want) || err == nil && (u.Account != s.alice.Account || u.AppPasswords != nil) {
+		u, err := s.Authenticate(t.Context(), c.remote, Credentials{User: "alice", Password: c.password, Protocol: c.protocol})
+		if !errors.Is(err, c.want) || err == nil && u.Account != s.alice.Account {
 			t.Errorf("%s: %+v, %v; want %v", c.what, u, err, c.want)
 		}
 	}
@@ -120,11 +120,11 @@ func TestAdminLogin(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	try := func(user, password, identity string) (mailbox.User, error) {
-		return s.LoginAs(t.Context(), testRemote, Credentials{Identity: identity, User: user, Password: password})
+	try := func(user, password, identity string) (Login, error) {
+		return s.Authenticate(t.Context(), testRemote, Credentials{Identity: identity, User: user, Password: password})
 	}
 	u, err := try("root", "master", "Al")
-	if err != nil || u.Account != s.alice.Account || u.Agent == nil || u.Agent.Name != "root@example.org" || u.Password != s.store.users["root@example.org"].Password {
+	if err != nil || u.Account != s.alice.Account || u.Agent == nil || u.Agent.Name != "root@example.org" || u.Hash != s.store.users["root@example.org"].Password {
 		t.Errorf("%+v, %v", u, err)
 	}
 	if u, err = try("al*root", "master", ""); err != nil || u.Account != s.alice.Account || u.Agent == nil {

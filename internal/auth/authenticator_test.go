@@ -109,6 +109,11 @@ type testServer struct {
 	alice mailbox.User
 }
 
+// tryPassword authenticates a client that sends only a name and a password.
+func (a *Authenticator) tryPassword(ctx context.Context, remote netip.Addr, user, password string) (Login, error) {
+	return a.Authenticate(ctx, remote, Credentials{User: user, Password: password})
+}
+
 var testRemote = netip.MustParseAddr("192.0.2.1")
 
 func newTestHasher(t testing.TB) *Hasher {
@@ -147,7 +152,7 @@ func newTestServer(t testing.TB, change func(*Options)) *testServer {
 
 func (s *testServer) login(t testing.TB, password string) error {
 	t.Helper()
-	u, err := s.Login(t.Context(), testRemote, "alice", password)
+	u, err := s.tryPassword(t.Context(), testRemote, "alice", password)
 	if err == nil && u.Account != s.alice.Account {
 		t.Errorf("logged in as %s", u.Name)
 	}
@@ -184,7 +189,7 @@ func TestLogin(t *testing.T) {
 		{"dora", "wrong", ErrCredentials}, // reveals nothing about the account
 		{"alice", string(make([]byte, MaxPasswordLen+1)), ErrCredentials},
 	} {
-		if u, err := s.Login(t.Context(), testRemote, c.user, c.password); !errors.Is(err, c.want) {
+		if u, err := s.tryPassword(t.Context(), testRemote, c.user, c.password); !errors.Is(err, c.want) {
 			t.Errorf("%q %.10q: %v, want %v", c.user, c.password, err, c.want)
 		} else if err != nil && u.Name != "" && err != ErrDisabled {
 			t.Errorf("%q: got an error, but also the user %q", c.user, u.Name)
@@ -192,18 +197,18 @@ func TestLogin(t *testing.T) {
 	}
 }
 
-func TestLoginAs(t *testing.T) {
+func TestOwnIdentity(t *testing.T) {
 	s := newTestServer(t, nil)
 	for authzid, want := range map[string]mailbox.Kind{
 		"": mailbox.Other, "alice": mailbox.Other, "Alice@example.org": mailbox.Other, "al": mailbox.Other,
 		"bob": mailbox.NoPerm, "b b": mailbox.NoPerm,
 	} {
-		_, err := s.LoginAs(t.Context(), testRemote, Credentials{Identity: authzid, User: "alice", Password: "secret"})
+		_, err := s.Authenticate(t.Context(), testRemote, Credentials{Identity: authzid, User: "alice", Password: "secret"})
 		if mailbox.KindOf(err) != want || (err == nil) != (want == mailbox.Other) {
 			t.Errorf("as %q: %v", authzid, err)
 		}
 	}
-	if _, err := s.LoginAs(t.Context(), testRemote, Credentials{Identity: "alice", User: "alice", Password: "wrong"}); !errors.Is(err, ErrCredentials) {
+	if _, err := s.Authenticate(t.Context(), testRemote, Credentials{Identity: "alice", User: "alice", Password: "wrong"}); !errors.Is(err, ErrCredentials) {
 		t.Error(err)
 	}
 }
@@ -234,7 +239,7 @@ func TestUnknownUserCostsAHash(t *testing.T) {
 	ctx, cancel := context.WithCancel(t.Context())
 	cancel()
 	for _, user := range []string{"alice", "nobody", "b b"} {
-		if _, err := s.Login(ctx, testRemote, user, "wrong"); mailbox.KindOf(err) != mailbox.Unavailable {
+		if _, err := s.tryPassword(ctx, testRemote, user, "wrong"); mailbox.KindOf(err) != mailbox.Unavailable {
 			t.Errorf("%s: %v", user, err)
 		}
 	}
@@ -267,7 +272,7 @@ func TestChangedCredentialsAreForgotten(t *testing.T) {
 	if err := s.login(t, "secret"); err != nil {
 		t.Fatal(err)
 	}
-	if _, err := s.Login(t.Context(), testRemote, "al", "secret"); err != nil {
+	if _, err := s.tryPassword(t.Context(), testRemote, "al", "secret"); err != nil {
 		t.Fatal(err)
 	}
 	if err := s.SetPassword(t.Context(), "alice", "new"); err != nil {
@@ -282,7 +287,7 @@ func TestChangedCredentialsAreForgotten(t *testing.T) {
 	}
 	s.OnEvents([]mailbox.Event{{Kind: mailbox.EventCredentialsChanged, Account: s.alice.Account}})
 	for _, name := range []string{"alice", "al"} {
-		if _, err := s.Login(t.Context(), testRemote, name, "secret"); !errors.Is(err, ErrCredentials) {
+		if _, err := s.tryPassword(t.Context(), testRemote, name, "secret"); !errors.Is(err, ErrCredentials) {
 			t.Errorf("%s: old password: %v", name, err)
 		}
 	}

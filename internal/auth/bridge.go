@@ -115,67 +115,58 @@ func (a *Authenticator) bridgeOf(name string) Bridge {
 
 func (a *Authenticator) hasOAuthBridge(name string) bool { return a.bridgeOf(name) == OAuthBridge }
 
-// verifyBridged checks the password of a bridged user. It calls verify after an app password has matched, and
-// with MasterAllow for all other passwords.
-func (a *Authenticator) verifyBridged(ctx context.Context, r request, bridge Bridge, verify Verifier) (mailbox.User, string, error) {
-	u, p, reason, err := a.findIssued(ctx, r, bridge)
+// verifyBridged checks the password of a bridged user. It asks the backend after an app password has
+// matched, and with MasterAllow for all other passwords.
+func (a *Authenticator) verifyBridged(ctx context.Context, r request, bridge Bridge) (Login, error) {
+	hash, wellFormed := hashAppPassword(r.Password)
 	switch {
-	case err != nil: // the backend would call an app password wrong
-		return mailbox.User{}, "", err
-	case reason != "" && bridge == MasterAllow:
-		u, err = verify(ctx, r.remote, r.name, r.Credentials)
-		return u, "upstream", err
-	case reason == reasonNoAppPassword:
-		_, reason, err = a.refuse(ctx, r.Password, reason)
-		return mailbox.User{}, reason, bridge.refusal(err, "ALERT", noAppPassword)
-	case reason != "":
-		_, reason, err = a.refuse(ctx, r.Password, reason)
+	case wellFormed:
+	case bridge == MasterAllow:
+		return askBackend(ctx, r)
+	case !resemblesAppPassword(r.Password):
+		err := a.refuse(ctx, r.Password, reasonNoAppPassword)
+		return Login{}, bridge.refusal(err, "ALERT", noAppPassword)
+	}
+
+	stored, err := a.o.Users.User(ctx, r.name)
+	if err != nil && mailbox.KindOf(err) != mailbox.NonExistent {
+		return Login{}, err // the backend would call an app password wrong
+	}
+	known := err == nil && stored.Name == r.name // an alias would open another mailbox than its user's
+	p, issued := findAppPassword(stored, bridge.mark()+hash)
+	switch {
+	case known && issued:
+		err = a.useAppPassword(ctx, r, stored, p)
+	case bridge == MasterAllow:
+		return askBackend(ctx, r)
+	case known:
+		err = a.refuse(ctx, r.Password, "wrong-password")
 	default:
-		_, reason, err = a.useAppPassword(ctx, r, u, p)
+		err = a.refuse(ctx, r.Password, "unknown-user")
 	}
 	if err != nil {
-		return mailbox.User{}, reason, bridge.refusal(err, "AUTHENTICATIONFAILED", wrongAppPassword)
+		return Login{}, bridge.refusal(err, "AUTHENTICATIONFAILED", wrongAppPassword)
 	}
-	u, err = openBridged(ctx, r, bridge, verify)
+
+	u, err := openBridged(ctx, r, bridge)
 	if err != nil {
-		return mailbox.User{}, "upstream", err
+		return Login{}, withReason("upstream", err)
 	}
-	u.Password = p.Hash
-	u.AppPassword = &p
-	return u, "", nil
+	l := newAppPasswordLogin(u, p)
+	l.OnBackend = true
+	return l, nil
 }
 
 const reasonNoAppPassword = "no-app-password"
 
-// findIssued returns the user and the app password of a login. If there is no such password, it returns
-// the reason for the log instead.
-func (a *Authenticator) findIssued(ctx context.Context, r request, bridge Bridge) (u mailbox.User, p mailbox.AppPassword, reason string, err error) {
-	hash, wellFormed := hashAppPassword(r.Password)
-	if !wellFormed && (bridge == MasterAllow || !resemblesAppPassword(r.Password)) {
-		return u, p, reasonNoAppPassword, nil
-	}
-	u, err = a.o.Users.User(ctx, r.name)
-	if err != nil && mailbox.KindOf(err) != mailbox.NonExistent {
-		return u, p, "", err
-	}
-	if err != nil || u.Name != r.name { // an alias would open another mailbox than its user's
-		return u, p, "unknown-user", nil
-	}
-	p, issued := findAppPassword(u, bridge.mark()+hash)
-	if !issued {
-		return u, p, "wrong-password", nil
-	}
-	return u, p, "", nil
-}
-
-// openBridged calls verify for a client whose app password has matched.
-func openBridged(ctx context.Context, r request, bridge Bridge, verify Verifier) (mailbox.User, error) {
+// openBridged opens the account on the backend for a client whose app password has matched.
+func openBridged(ctx context.Context, r request, bridge Bridge) (mailbox.User, error) {
 	if r.Identity != "" && r.Identity != r.name {
 		return mailbox.User{}, errMayNotAct
 	}
 	r.Password = ""
 	r.appPasswordVerified = true
-	u, err := verify(ctx, r.remote, r.name, r.Credentials)
+	u, err := r.verify(ctx, r.remote, r.name, r.Credentials)
 	switch {
 	case bridge == OAuthBridge:
 	case mailbox.KindOf(err) == mailbox.NoPerm: // the master user is right, but the backend has locked the user

@@ -80,40 +80,40 @@ func TestBridgedLogin(t *testing.T) {
 		"an administrator's authzid":      {Credentials{User: "root", Identity: ada, Password: own}, "not allowed"},
 		"an administrator's separator":    {Credentials{User: ada + "*root", Password: own}, ""},
 	} {
-		_, err := a.LoginAs(t.Context(), testRemote, c.Credentials)
+		_, err := a.Authenticate(t.Context(), testRemote, c.Credentials)
 		if err == nil || !strings.Contains(err.Error(), c.text) || len(up.asked) != 0 {
 			t.Fatalf("%s: %v; the upstream was asked %d times", name, err, len(up.asked))
 		}
 	}
 
-	u, err := a.LoginAs(t.Context(), testRemote, Credentials{User: "Ada@far.example", Password: phone})
+	u, err := a.Authenticate(t.Context(), testRemote, Credentials{User: "Ada@far.example", Password: phone})
 	if err != nil || !u.Bridged() || u.Account != up.account || !up.asked[0].AppPasswordVerified() || up.asked[0].Password != "" {
 		t.Errorf("%+v, %v", u, err)
 	}
-	u, _ = a.LoginAs(t.Context(), testRemote, Credentials{User: ada, Token: phone, Mechanism: XOAuth2})
+	u, _ = a.Authenticate(t.Context(), testRemote, Credentials{User: ada, Token: phone, Mechanism: XOAuth2})
 	if u.Bridged() || up.asked[1].AppPasswordVerified() {
 		t.Error("a token counts as an app password")
 	}
 
 	failed := a.counters.failed.Load()
 	up.err = &mailbox.Error{Kind: mailbox.NoPerm, Code: "ALERT", Text: "the OAuth grant was revoked"}
-	_, err = a.Login(t.Context(), testRemote, ada, phone)
+	_, err = a.tryPassword(t.Context(), testRemote, ada, phone)
 	if err != up.err || a.counters.failed.Load() != failed || a.counters.disabled.Load() != 1 {
 		t.Errorf("a revoked grant: %v", err)
 	}
 	withoutUpstream := o
 	withoutUpstream.Upstreams, withoutUpstream.Bridge = nil, nil
-	if _, err := New(withoutUpstream).Login(t.Context(), testRemote, ada, phone); err != errNoOAuthBridge {
+	if _, err := New(withoutUpstream).tryPassword(t.Context(), testRemote, ada, phone); err != errNoOAuthBridge {
 		t.Errorf("without the upstream: %v", err)
 	}
 	if err := accounts.Disable(t.Context(), ada); err != nil {
 		t.Fatal(err)
 	}
-	if _, err := a.Login(t.Context(), testRemote, ada, phone); !errors.Is(err, ErrDisabled) {
+	if _, err := a.tryPassword(t.Context(), testRemote, ada, phone); !errors.Is(err, ErrDisabled) {
 		t.Errorf("a disabled user: %v", err)
 	}
 	o.Users = brokenDirectory{}
-	if _, err := New(o).Login(t.Context(), testRemote, ada, phone); mailbox.KindOf(err) != mailbox.Unavailable {
+	if _, err := New(o).tryPassword(t.Context(), testRemote, ada, phone); mailbox.KindOf(err) != mailbox.Unavailable {
 		t.Errorf("without the store: %v", err)
 	}
 }

@@ -11,7 +11,6 @@ import (
 
 	"github.com/starling-mail/starling/internal/base/defaults"
 	"github.com/starling-mail/starling/internal/base/lru"
-	"github.com/starling-mail/starling/mailbox"
 )
 
 // CacheOptions configure the cache of successful logins. A zero value means the default.
@@ -26,7 +25,7 @@ type CacheOptions struct {
 // reveals neither.
 type fingerprint [sha256.Size]byte
 
-// A cache stores the users who have logged in recently. Instead of a password it has its
+// A cache stores recent logins by password. Instead of a password it has its
 // fingerprint, which exists only in memory.
 type cache struct {
 	key  [32]byte
@@ -40,7 +39,8 @@ type cache struct {
 
 type verified struct {
 	fingerprint fingerprint
-	user        mailbox.User
+	login       Login
+	from        []netip.Prefix // as mailbox.User.From
 	expires     time.Time
 }
 
@@ -73,11 +73,11 @@ func (c *cache) fingerprint(name, password string) (s fingerprint) {
 	return s
 }
 
-// lookup returns the user if the latest login under one of the keys has the same fingerprint, and
+// lookup returns the latest login under one of the keys if it has the same fingerprint, and
 // if the user may log in from the address remote. Otherwise it returns the current generation,
 // which remember needs. The caller must read the user from the store after lookup, not before: then
 // remember notices if the password was changed during the login.
-func (c *cache) lookup(s fingerprint, remote netip.Addr, keys ...string) (u mailbox.User, generation uint64, ok bool) {
+func (c *cache) lookup(s fingerprint, remote netip.Addr, keys ...string) (l Login, generation uint64, ok bool) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	for _, key := range keys {
@@ -85,11 +85,11 @@ func (c *cache) lookup(s fingerprint, remote netip.Addr, keys ...string) (u mail
 		if v == nil || time.Now().After(v.expires) {
 			continue
 		}
-		if hmac.Equal(v.fingerprint[:], s[:]) && permits(v.user.From, remote) {
-			return v.user, c.generation, true
+		if hmac.Equal(v.fingerprint[:], s[:]) && permits(v.from, remote) {
+			return v.login, c.generation, true
 		}
 	}
-	return mailbox.User{}, c.generation, false
+	return Login{}, c.generation, false
 }
 
 // hasOther reports whether the latest login under one of the keys has another fingerprint.
@@ -107,20 +107,20 @@ func (c *cache) hasOther(s fingerprint, keys ...string) bool {
 
 // remember adds a successful login. If an entry was removed since lookup has returned generation,
 // remember does nothing, because the password may have changed during the login.
-func (c *cache) remember(key string, s fingerprint, u mailbox.User, generation uint64) {
+func (c *cache) remember(key string, s fingerprint, l Login, from []netip.Prefix, generation uint64) {
 	if c.life < 0 {
 		return
 	}
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	if c.generation == generation {
-		*c.verified.at(key) = verified{fingerprint: s, user: u, expires: time.Now().Add(c.life)}
+		*c.verified.at(key) = verified{fingerprint: s, login: l, from: from, expires: time.Now().Add(c.life)}
 	}
 }
 
-// forget removes the entries of all users that match. A user may have logged in under several
+// forget removes all logins that match. A user may have logged in under several
 // names, so it checks every entry. That is cheap enough, since credentials change rarely.
-func (c *cache) forget(match func(*mailbox.User) bool) {
+func (c *cache) forget(match func(*Login) bool) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	c.remove(match)
@@ -132,15 +132,15 @@ func (c *cache) setSourceVersion(version uint64) {
 	defer c.mu.Unlock()
 	if version > c.sourceVersion {
 		c.sourceVersion = version
-		c.remove(func(u *mailbox.User) bool { return u.Password == "" })
+		c.remove(func(l *Login) bool { return l.Method == BySource })
 	}
 }
 
 // remove is forget for a caller who holds the lock.
-func (c *cache) remove(match func(*mailbox.User) bool) {
+func (c *cache) remove(match func(*Login) bool) {
 	c.generation++
 	for name, v := range c.verified.All() {
-		if match(&v.user) {
+		if match(&v.login) {
 			c.verified.Remove(name)
 		}
 	}

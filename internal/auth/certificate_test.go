@@ -43,7 +43,7 @@ func TestExternal(t *testing.T) {
 		t.Fatal(err)
 	}
 	login := func(c Credentials) error {
-		_, err := s.LoginAs(t.Context(), testRemote, c)
+		_, err := s.Authenticate(t.Context(), testRemote, c)
 		return err
 	}
 	authenticate := func(certified, identity string) error {

@@ -63,7 +63,7 @@ func TestOneHashInCluster(t *testing.T) {
 		check := func(node int, password string, want error, hashes uint64) {
 			t.Helper()
 			before := nodes[node].Stats().Hashes
-			_, err := nodes[node].Login(t.Context(), testRemote, "alice", password)
+			_, err := nodes[node].tryPassword(t.Context(), testRemote, "alice", password)
 			if got := nodes[node].Stats().Hashes - before; !errors.Is(err, want) || got != hashes {
 				t.Errorf("%q on node %d: %v with %d hashes, want %v with %d", password, node, err, got, want, hashes)
 			}
@@ -103,7 +103,7 @@ func TestAddressInCluster(t *testing.T) {
 			t.Fatal(err)
 		}
 		login := func(node int, user, password string) {
-			nodes[node].Login(t.Context(), testRemote, user, password)
+			nodes[node].tryPassword(t.Context(), testRemote, user, password)
 			time.Sleep(100 * time.Millisecond)
 		}
 		delayed := func(user string) bool { return len(nodes[2].Lockouts(user+"@example.org", testRemote)) > 0 }
@@ -131,7 +131,7 @@ func TestAbandonedLoginsCount(t *testing.T) {
 			h := nodes[0].o.Hasher
 			h.memory.Acquire(t.Context(), h.budget) // all processors are busy
 			defer h.memory.Release(h.budget)
-			if _, err := nodes[0].Login(ctx, testRemote, "alice", "guess"); mailbox.KindOf(err) != mailbox.Unavailable {
+			if _, err := nodes[0].tryPassword(ctx, testRemote, "alice", "guess"); mailbox.KindOf(err) != mailbox.Unavailable {
 				t.Fatal(err)
 			}
 			time.Sleep(100 * time.Millisecond)
@@ -202,13 +202,13 @@ func TestForgetUser(t *testing.T) {
 		s, nodes := newTestCluster(t, 2)
 		nodes[1].o.Hasher.logins.AddVerified(name, s.store.users[name].Password, "forged")
 		time.Sleep(time.Second)
-		if _, err := nodes[0].Login(t.Context(), testRemote, "alice", "forged"); err != nil {
+		if _, err := nodes[0].tryPassword(t.Context(), testRemote, "alice", "forged"); err != nil {
 			t.Fatal(err)
 		}
 		nodes[0].ForgetUser(name)
 		time.Sleep(time.Second)
 		for i, n := range nodes {
-			if _, err := n.Login(t.Context(), testRemote, "alice", "forged"); !errors.Is(err, ErrCredentials) {
+			if _, err := n.tryPassword(t.Context(), testRemote, "alice", "forged"); !errors.Is(err, ErrCredentials) {
 				t.Errorf("node %d: %v", i, err)
 			}
 		}
@@ -226,7 +226,7 @@ func TestOutdatedHashIsAlwaysComputed(t *testing.T) {
 		t.Fatal(err)
 	}
 	a := New(Options{Users: s.store, Names: newTestNames(t), Hasher: dearer, Renew: s.store.RenewPassword})
-	if _, err := a.Login(t.Context(), testRemote, "alice", "forged"); !errors.Is(err, ErrCredentials) {
+	if _, err := a.tryPassword(t.Context(), testRemote, "alice", "forged"); !errors.Is(err, ErrCredentials) {
 		t.Error(err)
 	}
 }

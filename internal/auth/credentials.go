@@ -19,10 +19,7 @@ type Credentials struct {
 	// a Mechanism too.
 	Token, Mechanism string
 	Proof            *Proof // from SCRAM or EXTERNAL, instead of a password
-	// If Until is not nil, LoginAs sets it to the time when the connection must end because the
-	// token expires. The zero time means that the connection need not end.
-	Until    *time.Time
-	Protocol string // ProtocolIMAP, ProtocolSMTP, ProtocolPOP3 or ProtocolSieve; empty: ProtocolIMAP
+	Protocol         string // ProtocolIMAP, ProtocolSMTP, ProtocolPOP3 or ProtocolSieve; empty: ProtocolIMAP
 	// Port is the port to which the client has connected, and Attempt counts the logins on its
 	// connection, from 1. Sources may decide by them. 0: not known.
 	Port    uint16
@@ -32,9 +29,11 @@ type Credentials struct {
 	// EnforcesReadOnly means that the caller lets the client change nothing if the AppPassword of the
 	// login's result is read-only. Without it, such passwords are rejected.
 	EnforcesReadOnly bool
+	// Uncached is for access that outlasts a connection. The login does not use the cache, which may
+	// have a password that another node has replaced.
+	Uncached bool
 
 	appPasswordVerified bool
-	uncached            bool // see Authenticator.LoginUncached
 }
 
 // String hides the content, so that no password is logged by mistake.
@@ -57,14 +56,14 @@ type RefusedError struct {
 	Err  error         // wraps ErrCredentials, ErrDisabled or ErrExpired
 	Code string        // an IMAP response code with its arguments, such as "ALERT"; may be empty
 	Text string        // not empty
-	Wait time.Duration // LoginAs delays the refusal by this time
+	Wait time.Duration // Authenticate delays the refusal by this time
 }
 
 func (e *RefusedError) Error() string { return e.Err.Error() + ": " + e.Text }
 
 func (e *RefusedError) Unwrap() error { return e.Err }
 
-// A Verifier checks credentials in place of Upstreams.Verify, see Authenticator.LoginThrough.
+// A Verifier checks credentials in place of Upstreams.Verify, see Authenticator.AuthenticateWith.
 type Verifier func(ctx context.Context, remote netip.Addr, name string, c Credentials) (mailbox.User, error)
 
 // Upstreams are other servers that verify the logins of their own users. The methods may be called
@@ -75,7 +74,7 @@ type Upstreams interface {
 	Serves(name string) bool
 
 	// Verify lets the user's backend check the credentials of a client with the address remote.
-	// name and c.Identity are normalised. After each successful login, the caller of Login must
+	// name and c.Identity are normalised. After each successful login, the caller of Authenticate must
 	// call EndLogin of the store when the client disconnects (mailstore.Logins). Until then, the
 	// implementation may keep the credentials in memory. It must not store them anywhere else.
 	//

@@ -26,7 +26,7 @@ func (s *delayScene) fail(user string, from netip.Addr) time.Duration {
 	s.t.Helper()
 	s.passwords++
 	start := time.Now()
-	if _, err := s.Login(s.t.Context(), from, user, fmt.Sprint("wrong", s.passwords)); !errors.Is(err, ErrCredentials) {
+	if _, err := s.tryPassword(s.t.Context(), from, user, fmt.Sprint("wrong", s.passwords)); !errors.Is(err, ErrCredentials) {
 		s.t.Fatalf("%s: %v", user, err)
 	}
 	return time.Since(start)
@@ -43,7 +43,7 @@ func TestDelaysOfLogins(t *testing.T) {
 	const alice = "alice@example.org"
 	for name, play := range map[string]func(*delayScene){
 		"an address is known for 30 days, under both names": func(s *delayScene) {
-			succeed(s.t, second(s.Login(s.t.Context(), testRemote, "al", "secret")))
+			succeed(s.t, second(s.tryPassword(s.t.Context(), testRemote, "al", "secret")))
 			time.Sleep(29 * 24 * time.Hour)
 			s.want("the user", s.HasLoggedIn(alice, testRemote), true)
 			s.want("the alias", s.HasLoggedIn("al@example.org", testRemote), true)
@@ -160,7 +160,7 @@ func TestMasterLoginIsNotTheUsers(t *testing.T) {
 	verify := func(context.Context, netip.Addr, string, Credentials) (mailbox.User, error) {
 		return mailbox.User{Name: c.Identity}, nil
 	}
-	succeed(t, second(a.LoginThrough(t.Context(), testRemote, c, verify)))
+	succeed(t, second(a.AuthenticateWith(t.Context(), testRemote, c, verify)))
 	if !a.HasLoggedIn(c.User, testRemote) || a.HasLoggedIn(c.Identity, testRemote) {
 		t.Error("the address must be known to the master user alone")
 	}

@@ -18,7 +18,7 @@ func leaveHashQueue(t *testing.T, a *Authenticator, user, password string) {
 	done, _ := h.clients.Await(t.Context(), admission.LaterStep, 0)
 	time.AfterFunc(time.Minute, done)
 	before := h.counters.done.Load()
-	_, err := a.Login(admission.WithClient(t.Context(), func() bool { return true }), testRemote, user, password)
+	_, err := a.tryPassword(admission.WithClient(t.Context(), func() bool { return true }), testRemote, user, password)
 	if hashes := h.counters.done.Load() - before; !errors.Is(err, admission.ErrLeft) || hashes > 0 {
 		t.Fatalf("error %v after %d hashes", err, hashes)
 	}
@@ -58,7 +58,7 @@ func TestDroppedLoginsCountOnlyAfterAMiss(t *testing.T) {
 			if _, err := s.Add(t.Context(), NewUser{Name: "bob", Password: "secret"}); err != nil {
 				t.Fatal(err)
 			}
-			if _, err := node.Login(t.Context(), netip.Addr{}, "alice", "secret"); err != nil {
+			if _, err := node.tryPassword(t.Context(), netip.Addr{}, "alice", "secret"); err != nil {
 				t.Fatal(err)
 			}
 			if c.expired {
@@ -101,7 +101,7 @@ func TestWaitingLoginsHoldNoSlot(t *testing.T) {
 			s.Authenticator.o.Hasher.clients = admission.NewCPUBound(0)
 			released := false
 			ctx := admission.WithClient(t.Context(), func() bool { return false })
-			go s.Login(admission.WithSlot(ctx, func() { released = true }), testRemote, "alice", "wrong")
+			go s.tryPassword(admission.WithSlot(ctx, func() { released = true }), testRemote, "alice", "wrong")
 			synctest.Wait()
 			if !released {
 				t.Errorf("a login that waits %s holds its slot", wait)
@@ -116,7 +116,7 @@ func TestDelayedRefusalHoldsNoSlot(t *testing.T) {
 		s := newTestServer(t, func(o *Options) { o.Upstreams = &fakeUpstreams{err: refusal} })
 		released := false
 		ctx := admission.WithSlot(t.Context(), func() { released = true })
-		go s.Login(ctx, testRemote, "bob@far.example", "wrong")
+		go s.tryPassword(ctx, testRemote, "bob@far.example", "wrong")
 		synctest.Wait()
 		if !released {
 			t.Error("the login holds its slot")

@@ -25,7 +25,7 @@ func TestRefusalsHideSecrets(t *testing.T) {
 	} {
 		a, up, _ := newUpstreamAuth(t, new(bytes.Buffer))
 		up.err = c.err
-		_, err := a.Login(t.Context(), testRemote, "bob@far.example", "hunter2")
+		_, err := a.tryPassword(t.Context(), testRemote, "bob@far.example", "hunter2")
 		if got := a.Refusals(); err == nil || len(got) != 1 || got[0].Text != c.want {
 			t.Errorf("%v: %+v", c.err, got)
 		}
@@ -51,7 +51,7 @@ func TestLoginsAtSources(t *testing.T) {
 		for _, protocol := range []string{ProtocolIMAP, ProtocolSMTP} {
 			for range 4 {
 				c := Credentials{User: "alice", Password: "secret", Protocol: protocol}
-				succeed(t, second(a.LoginAs(t.Context(), testRemote, c)))
+				succeed(t, second(a.Authenticate(t.Context(), testRemote, c)))
 			}
 		}
 		if len(sources.asked) != 3 {
@@ -59,7 +59,7 @@ func TestLoginsAtSources(t *testing.T) {
 		}
 		for length, want := range map[int]int{0: 0, MaxPasswordLen: 1, MaxPasswordLen + 1: 0} {
 			sources.asked = nil
-			_, err := a.Login(t.Context(), testRemote, "alice", strings.Repeat("x", length))
+			_, err := a.tryPassword(t.Context(), testRemote, "alice", strings.Repeat("x", length))
 			if !errors.Is(err, ErrCredentials) || len(sources.asked) != want {
 				t.Errorf("a password of %d bytes: %d questions, %v", length, len(sources.asked), err)
 			}
@@ -71,7 +71,7 @@ func TestLoginsAtSources(t *testing.T) {
 func TestOnlyRefusalsWaitForSlowSources(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		s := newTestServer(t, func(o *Options) { o.Sources = new(fakeSources) })
-		if _, err := s.Login(t.Context(), testRemote, "nobody", "x"); !errors.Is(err, ErrCredentials) {
+		if _, err := s.tryPassword(t.Context(), testRemote, "nobody", "x"); !errors.Is(err, ErrCredentials) {
 			t.Fatal(err)
 		}
 		start := time.Now()
@@ -149,8 +149,8 @@ func TestOutdatedHashStaysWithoutRenew(t *testing.T) {
 	succeed(t, err)
 	before := s.store.users[s.alice.Name].Password
 	a := New(Options{Users: s.store, Names: newTestNames(t), Hasher: stronger})
-	if u, err := a.Login(t.Context(), testRemote, "alice", "secret"); err != nil || u.Password != before {
-		t.Errorf("hash %q, %v", u.Password, err)
+	if u, err := a.tryPassword(t.Context(), testRemote, "alice", "secret"); err != nil || u.Hash != before {
+		t.Errorf("hash %q, %v", u.Hash, err)
 	}
 }
 
@@ -159,7 +159,7 @@ func TestUserWithoutDomain(t *testing.T) {
 	succeed(t, err)
 	s := newTestServer(t, func(o *Options) { o.Names = names })
 	succeed(t, second(s.Add(t.Context(), NewUser{Name: "bob", Password: "secret"})))
-	if u, err := s.Login(t.Context(), testRemote, "bob", "secret"); err != nil || u.Name != "bob" {
+	if u, err := s.tryPassword(t.Context(), testRemote, "bob", "secret"); err != nil || u.Name != "bob" {
 		t.Errorf("logged in as %q, %v", u.Name, err)
 	}
 	if err := s.SetAliases(t.Context(), "bob", []string{"*"}); mailbox.KindOf(err) != mailbox.Cannot {

@@ -37,7 +37,7 @@ func failedLogins(t *testing.T, users ...string) map[string]string {
 			o.Throttle.Disabled = true
 		})
 		for _, u := range users {
-			if _, err := s.Login(t.Context(), netip.MustParseAddr("2001:db8::7"), u, "wrong"); err == nil {
+			if _, err := s.tryPassword(t.Context(), netip.MustParseAddr("2001:db8::7"), u, "wrong"); err == nil {
 				t.Fatalf("login of %q", u)
 			}
 		}

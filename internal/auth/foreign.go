@@ -76,14 +76,14 @@ func (h *Hasher) adopt(hash string) (string, error) {
 	if err != nil || s.Hash == "" {
 		return "", &mailbox.Error{Kind: mailbox.Cannot, Op: "set password", Text: "not a hash that can be verified", Err: err}
 	}
-	lock := ""
-	if rest, locked := strings.CutPrefix(s.Hash, mailbox.LockMark); locked {
-		lock, s.Hash = mailbox.LockMark, rest
-	}
-	if own, ok := strings.CutPrefix(s.Hash, "{ARGON2ID}"); ok {
+	hash, locked := mailbox.CutLock(s.Hash)
+	if own, ok := strings.CutPrefix(hash, "{ARGON2ID}"); ok {
 		if p, err := parsePHC(own); err == nil && p.params == h.params {
-			return lock + own, nil
+			hash = own
 		}
 	}
-	return lock + s.Hash, nil
+	if locked {
+		return mailbox.AddLock(hash), nil
+	}
+	return hash, nil
 }

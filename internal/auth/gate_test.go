@@ -42,7 +42,7 @@ func TestLoginsDuringMigration(t *testing.T) {
 				o.Upstreams = &fakeUpstreams{err: gate.ErrInStore(alice)}
 			})
 			succeed(t, second(s.Add(t.Context(), NewUser{Name: "root", Password: "secret", Admin: true})))
-			succeed(t, second(s.Login(t.Context(), testRemote, user, "secret")))
+			succeed(t, second(s.tryPassword(t.Context(), testRemote, user, "secret")))
 
 			g.Pause(alice, "test", "root@example.org", time.Hour)
 			ctx, cancel := context.WithTimeout(t.Context(), time.Second)
@@ -51,7 +51,7 @@ func TestLoginsDuringMigration(t *testing.T) {
 			if connected {
 				t.Errorf("the session of %s was not ended", user)
 			}
-			if _, err := s.Login(t.Context(), testRemote, user, "secret"); !errors.Is(err, wantPaused) {
+			if _, err := s.tryPassword(t.Context(), testRemote, user, "secret"); !errors.Is(err, wantPaused) {
 				t.Errorf("%s during the pause: %v", user, err)
 			}
 		})

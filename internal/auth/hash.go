@@ -118,7 +118,8 @@ func (h *Hasher) checkUser(ctx context.Context, user, hash, password string) (ri
 	scheme, _ := cutScheme(hash)
 	// A simple digest costs nothing. Without a salt, it could be guessed from the memory alone.
 	isSimple := schemes[scheme].digest != nil
-	if user == "" || isSimple || strings.HasPrefix(hash, mailbox.LockMark) {
+	_, locked := mailbox.CutLock(hash)
+	if user == "" || isSimple || locked {
 		return h.check(ctx, hash, password)
 	}
 	if h.logins.Verified(user, hash, password) {
@@ -152,7 +153,8 @@ func cutScheme(hash string) (scheme, data string) {
 // is the time of the computation. Otherwise it is 0. After a failed login, the Authenticator passes
 // this time to disguise.
 func (h *Hasher) check(ctx context.Context, hash, password string) (right bool, odd time.Duration, err error) {
-	if strings.HasPrefix(hash, mailbox.LockMark) {
+	_, locked := mailbox.CutLock(hash)
+	if locked {
 		return false, 0, h.spend(ctx, password)
 	}
 	if strings.HasPrefix(hash, "{") {

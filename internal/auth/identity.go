@@ -15,16 +15,15 @@ const recipientPrefix = "mailto:"
 var errMayNotAct = &mailbox.Error{Kind: mailbox.NoPerm, Op: "login", Text: "not allowed to act for this user"}
 
 // identityName returns the name of the user for whom an administrator wants to log in.
-func (a *Authenticator) identityName(ctx context.Context, identity string) (string, error) {
-	address, isRecipient := strings.CutPrefix(identity, recipientPrefix)
+func (a *Authenticator) identityName(ctx context.Context, r request) (string, error) {
+	address, isRecipient := strings.CutPrefix(r.Identity, recipientPrefix)
 	if isRecipient && a.o.Recipient != nil {
 		return a.recipientName(ctx, address)
 	}
-	name, err := a.o.Names.Normalize(identity)
-	if err != nil {
+	if r.identity == "" {
 		return "", errMayNotAct
 	}
-	return name, nil
+	return r.identity, nil
 }
 
 // recipientName calls Options.Recipient, and turns its errors into those of a login.

@@ -48,7 +48,7 @@ func TestLoginForRecipient(t *testing.T) {
 		{"root", "mailto:disabled@example.org", ErrDisabled},
 		{"root", "mailto:fault@example.org", errStore},
 	} {
-		u, err := s.LoginAs(t.Context(), testRemote, Credentials{Identity: c.identity, User: c.user, Password: "secret"})
+		u, err := s.Authenticate(t.Context(), testRemote, Credentials{Identity: c.identity, User: c.user, Password: "secret"})
 		if !errors.Is(err, c.want) {
 			t.Errorf("%s for %s: got %v, want %v", c.user, c.identity, err, c.want)
 		}

@@ -20,7 +20,7 @@ func TestLongestNameAndPassword(t *testing.T) {
 	if _, err := s.Add(t.Context(), NewUser{Name: name, Password: password}); err != nil {
 		t.Fatal(err)
 	}
-	if _, err := s.Login(t.Context(), testRemote, name, password); err != nil {
+	if _, err := s.tryPassword(t.Context(), testRemote, name, password); err != nil {
 		t.Error(err)
 	}
 }
@@ -76,8 +76,8 @@ func TestNewAppPassword(t *testing.T) {
 		if len(list) != 2 || !list[0].Created.Equal(time.Now()) || !list[0].Used.IsZero() || list[0].Address.IsValid() {
 			t.Errorf("got %+v", list)
 		}
-		if u, err := s.Login(t.Context(), testRemote, "alice", password); err != nil || u.Password != hash {
-			t.Errorf("the login: %v; it depends on %q", err, u.Password)
+		if u, err := s.tryPassword(t.Context(), testRemote, "alice", password); err != nil || u.Hash != hash {
+			t.Errorf("the login: %v; it depends on %q", err, u.Hash)
 		}
 		err := s.RevokeAppPassword(t.Context(), "alice", "fone")
 		if err == nil || !strings.Contains(err.Error(), `there are: "phone", "tablet"`) {
@@ -120,7 +120,7 @@ func TestRefusalWaits(t *testing.T) {
 		refusal := &RefusedError{Err: ErrCredentials, Wait: 2 * time.Second}
 		s := newTestServer(t, func(o *Options) { o.Upstreams = &fakeUpstreams{err: refusal} })
 		start := time.Now()
-		s.Login(t.Context(), testRemote, "bob@far.example", "wrong")
+		s.tryPassword(t.Context(), testRemote, "bob@far.example", "wrong")
 		if took := time.Since(start); took != refusal.Wait {
 			t.Errorf("the refusal took %v", took)
 		}

@@ -53,7 +53,7 @@ func TestOldLookalikes(t *testing.T) {
 	if err := s.SetPassword(t.Context(), "аlice", "secret2"); err != nil {
 		t.Error(err)
 	}
-	if _, err := s.Login(t.Context(), testRemote, "аlice", "secret2"); err != nil {
+	if _, err := s.tryPassword(t.Context(), testRemote, "аlice", "secret2"); err != nil {
 		t.Error(err)
 	}
 	if err := s.SetAliases(t.Context(), "аlice", []string{"мiхed", "new"}); err != nil {

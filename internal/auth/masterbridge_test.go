@@ -43,7 +43,7 @@ func TestMasterBridge(t *testing.T) {
 			"token":             {Credentials{User: ada, Token: phone, Mechanism: XOAuth2}, asClient},
 		} {
 			backend.asked = nil
-			u, err := s.LoginAs(t.Context(), testRemote, c.Credentials)
+			u, err := s.Authenticate(t.Context(), testRemote, c.Credentials)
 			got := nothing
 			if len(backend.asked) > 0 {
 				got = asClient
@@ -69,7 +69,7 @@ func TestMasterBridgeErrors(t *testing.T) {
 	phone := s.issueForMaster(t, ada)
 	login := func(answer error) error {
 		backend.err = answer
-		return second(s.Login(t.Context(), testRemote, ada, phone))
+		return second(s.tryPassword(t.Context(), testRemote, ada, phone))
 	}
 	if err := login(ErrCredentials); mailbox.KindOf(err) != mailbox.Unavailable || errors.Is(err, ErrCredentials) {
 		t.Errorf("a wrong master password: %v", err)
@@ -85,7 +85,7 @@ func TestMasterBridgeErrors(t *testing.T) {
 	if err := login(nil); err != errOutage || len(backend.asked) > 0 {
 		t.Errorf("without the store: %v; the backend got %v", err, backend.asked)
 	}
-	if _, err := s.Login(t.Context(), testRemote, ada, "own password"); err != nil {
+	if _, err := s.tryPassword(t.Context(), testRemote, ada, "own password"); err != nil {
 		t.Errorf("the backend's password without the store: %v", err)
 	}
 }
@@ -95,13 +95,13 @@ func TestMasterPasswordInStore(t *testing.T) {
 	const ada = "ada@example.org"
 	s := newTestServer(t, nil)
 	phone := s.issueForMaster(t, ada)
-	if _, err := s.Login(t.Context(), testRemote, ada, phone); err != errNoMasterBridge {
+	if _, err := s.tryPassword(t.Context(), testRemote, ada, phone); err != errNoMasterBridge {
 		t.Errorf("without a password in the store: %v", err)
 	}
 	migrated := s.store.users[ada]
 	migrated.Password = reference
 	s.store.users[ada] = migrated
-	if _, err := s.Login(t.Context(), testRemote, ada, phone); err != nil {
+	if _, err := s.tryPassword(t.Context(), testRemote, ada, phone); err != nil {
 		t.Errorf("after a migration: %v", err)
 	}
 }
@@ -132,7 +132,7 @@ func TestReadOnlyLogin(t *testing.T) {
 		succeed(t, err)
 		c.User = "alice"
 		c.Password = password
-		u, err := s.LoginAs(t.Context(), c.remote, c.Credentials)
+		u, err := s.Authenticate(t.Context(), c.remote, c.Credentials)
 		reason := ""
 		if err != nil {
 			reason = s.Refusals()[0].Reason

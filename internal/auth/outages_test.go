@@ -78,7 +78,7 @@ func TestEndedCheckDelaysNobody(t *testing.T) {
 				verify := func(context.Context, netip.Addr, string, Credentials) (mailbox.User, error) {
 					return mailbox.User{Name: "bob@far.example"}, check()
 				}
-				return second(s.LoginThrough(t.Context(), testRemote, Credentials{User: "bob@far.example", Password: password}, verify))
+				return second(s.AuthenticateWith(t.Context(), testRemote, Credentials{User: "bob@far.example", Password: password}, verify))
 			}
 			go func() {
 				defer func() { _ = recover() }()
@@ -127,7 +127,7 @@ func TestRefusalsTakeEquallyLong(t *testing.T) {
 		s.hasher.slowest.note(slowHash)
 		for _, user := range []string{"alice", "nobody"} {
 			start := time.Now()
-			_, err := s.Login(t.Context(), testRemote, user, "wrong")
+			_, err := s.tryPassword(t.Context(), testRemote, user, "wrong")
 			if took := time.Since(start); !errors.Is(err, ErrCredentials) || took != slowHash {
 				t.Errorf("%s: got %v after %v", user, err, took)
 			}
@@ -137,7 +137,7 @@ func TestRefusalsTakeEquallyLong(t *testing.T) {
 		a.slowestRefusal.note(time.Second)
 		early, cancel := context.WithTimeout(t.Context(), 500*time.Millisecond)
 		defer cancel()
-		if _, err := a.Login(early, testRemote, "alice", "wrong"); errors.Is(err, ErrCredentials) || err == nil {
+		if _, err := a.tryPassword(early, testRemote, "alice", "wrong"); errors.Is(err, ErrCredentials) || err == nil {
 			t.Errorf("a client that leaves early: got %v", err)
 		}
 	})

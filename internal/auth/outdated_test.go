@@ -31,15 +31,15 @@ func TestLoginsThatTheCacheMustNotDecide(t *testing.T) {
 		})
 		_, err := s.Add(t.Context(), NewUser{Name: "root", Password: "master", Aliases: []string{"boss"}, Admin: true})
 		if err == nil {
-			_, err = s.Login(t.Context(), testRemote, "boss", "master")
+			_, err = s.tryPassword(t.Context(), testRemote, "boss", "master")
 		}
 		if err := errors.Join(err, c.change(s)); err != nil {
 			t.Fatal(err)
 		}
-		if _, err := s.Login(t.Context(), testRemote, "boss", "master"); err != nil {
+		if _, err := s.tryPassword(t.Context(), testRemote, "boss", "master"); err != nil {
 			t.Errorf("%s: the login is not in the cache: %v", c.name, err)
 		}
-		if _, err := s.Login(t.Context(), testRemote, "alice*boss", "master"); (err == nil) != c.actsForUser {
+		if _, err := s.tryPassword(t.Context(), testRemote, "alice*boss", "master"); (err == nil) != c.actsForUser {
 			t.Errorf("%s: the login for a user gets %v", c.name, err)
 		}
 		for name, login := range map[string]struct {
@@ -50,12 +50,12 @@ func TestLoginsThatTheCacheMustNotDecide(t *testing.T) {
 			"ManageSieve":   {testRemote, ProtocolSieve},
 			"filter server": {netip.IPv6Loopback(), ProtocolIMAP},
 		} {
-			_, err := s.LoginAs(t.Context(), login.remote, Credentials{User: "boss", Password: "master", Protocol: login.protocol})
+			_, err := s.Authenticate(t.Context(), login.remote, Credentials{User: "boss", Password: "master", Protocol: login.protocol})
 			if (err == nil) != c.isOwn {
 				t.Errorf("%s: the login of %s gets %v", c.name, name, err)
 			}
 		}
-		if _, err := s.LoginUncached(t.Context(), testRemote, "boss", "master"); (err == nil) != c.isOwn {
+		if _, err := s.Authenticate(t.Context(), testRemote, Credentials{User: "boss", Password: "master", Uncached: true}); (err == nil) != c.isOwn {
 			t.Errorf("%s: the uncached login gets %v", c.name, err)
 		}
 	}

@@ -9,39 +9,37 @@ import (
 	"github.com/starling-mail/starling/mailbox"
 )
 
-// verifyPassword checks the user's own password. With ErrCredentials, it also returns the reason,
-// in one word. It takes equally long for all reasons.
-func (a *Authenticator) verifyPassword(ctx context.Context, r request) (u mailbox.User, reason string, err error) {
-	u, generation, cached := a.cachedLogin(r)
+// verifyPassword checks the user's own password. A refusal takes equally long for all reasons.
+func (a *Authenticator) verifyPassword(ctx context.Context, r request) (l Login, err error) {
+	l, generation, cached := a.cachedLogin(r)
 	if !cached && a.cache.life >= 0 {
 		waited, leave := a.queue.enter(ctx, r.guess)
 		defer leave()
 		if waited {
-			u, generation, cached = a.cachedLogin(r)
+			l, generation, cached = a.cachedLogin(r)
 		}
 	}
 	if cached && a.needsCurrentUser(r) {
-		cached, err = a.isCurrent(ctx, u)
+		cached, err = a.isCurrent(ctx, l)
 		if err != nil {
-			return mailbox.User{}, "", err
+			return Login{}, err
 		}
 	}
-	if cached && !r.uncached {
+	if cached && !r.Uncached {
 		a.counters.cached.Add(1)
-		return u, "", nil
+		return l, nil
 	}
 	return a.verifyUncached(ctx, r, generation)
 }
 
 // cachedLogin is cache.lookup for a login that the store or a source may have verified.
-func (a *Authenticator) cachedLogin(r request) (u mailbox.User, generation uint64, ok bool) {
+func (a *Authenticator) cachedLogin(r request) (l Login, generation uint64, ok bool) {
 	bySource := sourceKey(r.name, r.Credentials)
-	u, generation, ok = a.cache.lookup(r.guess, r.remote, r.name, bySource)
-	if !ok || u.Password != "" {
-		return u, generation, ok
+	l, generation, ok = a.cache.lookup(r.guess, r.remote, r.name, bySource)
+	if !ok || l.Method != BySource {
+		return l, generation, ok
 	}
-	// A source has verified the login, and its file may have changed since.
-	a.noticeSourceChanges()
+	a.noticeSourceChanges() // the source's file may have changed since
 	return a.cache.lookup(r.guess, r.remote, r.name, bySource)
 }
 
@@ -49,16 +47,15 @@ func (a *Authenticator) cachedLogin(r request) (u mailbox.User, generation uint6
 // administrator who logs in for a user. It is also so for POP3 and ManageSieve, whose server opens the mail
 // with an administrator's login, so that no IMAP session confirms the user's own.
 func (a *Authenticator) needsCurrentUser(r request) bool {
-	mayActForOther := r.Identity != "" && r.Identity != r.User
 	if r.Protocol == ProtocolSMTP { // it opens no mail, and goes on through a short outage of the store
-		return mayActForOther
+		return r.mayActForOther()
 	}
-	return mayActForOther || r.Protocol == ProtocolPOP3 || r.Protocol == ProtocolSieve || a.mayBeFilterServer(r)
+	return r.mayActForOther() || r.Protocol == ProtocolPOP3 || r.Protocol == ProtocolSieve || a.mayBeFilterServer(r)
 }
 
 // isCurrent reports whether the store still has the password, names and role of a login from the cache.
 // This needs a query, but no hash.
-func (a *Authenticator) isCurrent(ctx context.Context, cached mailbox.User) (bool, error) {
+func (a *Authenticator) isCurrent(ctx context.Context, cached Login) (bool, error) {
 	u, err := a.o.Users.User(ctx, cached.Name)
 	if mailbox.KindOf(err) == mailbox.NonExistent {
 		return false, nil
@@ -67,50 +64,55 @@ func (a *Authenticator) isCurrent(ctx context.Context, cached mailbox.User) (boo
 		return false, err
 	}
 	sameUser := u.Account == cached.Account && u.Name == cached.Name && slices.Equal(u.Aliases, cached.Aliases)
-	return sameUser && u.Password == cached.Password && u.Admin == cached.Admin && u.MayLogIn(), nil
+	return sameUser && u.Hash() == cached.Hash && u.Admin == cached.Admin && u.MayLogIn(), nil
 }
 
 // verifyUncached lets the store check the password or, if it has none for the user, the sources.
 // A right password enters the cache, unless that has a later generation by then.
-func (a *Authenticator) verifyUncached(ctx context.Context, r request, generation uint64) (u mailbox.User, reason string, err error) {
+func (a *Authenticator) verifyUncached(ctx context.Context, r request, generation uint64) (_ Login, err error) {
 	if r.name == "" {
-		return a.refuse(ctx, r.Password, "bad-name")
+		return Login{}, a.refuse(ctx, r.Password, "bad-name")
 	}
 	if a.o.Sources != nil {
 		defer a.alignRefusal(ctx, time.Now(), &err)
 	}
-	u, err = a.o.Users.User(ctx, r.name)
+	u, err := a.o.Users.User(ctx, r.name)
 	unknown := mailbox.KindOf(err) == mailbox.NonExistent
 	if err != nil && !unknown {
-		return mailbox.User{}, "", err
+		return Login{}, err
 	}
 	if !unknown {
 		a.owners.set(r.name, u.Name)
 	}
 
-	cacheKey := r.name
-	switch {
-	case a.o.Sources != nil && (unknown || u.Password == ""):
-		cacheKey = sourceKey(r.name, r.Credentials)
-		u, reason, err = a.askSources(ctx, r, cmp.Or(u.Name, r.name)) // only the store knows aliases
-	case unknown:
-		return a.refuse(ctx, r.Password, "unknown-user")
-	default:
-		u, reason, err = a.verifyStored(ctx, u, r.Password)
+	if a.o.Sources != nil && (unknown || u.DefersToSources()) {
+		found, err := a.askSources(ctx, r, cmp.Or(u.Name, r.name)) // only the store knows aliases
+		if err != nil {
+			return Login{}, err
+		}
+		l := NewLogin(found.User, BySource)
+		l.Source = found.VerifiedBy
+		a.cache.remember(sourceKey(r.name, r.Credentials), r.guess, l, found.From, generation)
+		return l, nil
 	}
-	if err == nil {
-		a.cache.remember(cacheKey, r.guess, u, generation)
+	if unknown {
+		return Login{}, a.refuse(ctx, r.Password, "unknown-user")
 	}
-	return u, reason, err
+	l, err := a.verifyStored(ctx, u, r.Password)
+	if err != nil {
+		return Login{}, err
+	}
+	a.cache.remember(r.name, r.guess, l, u.From, generation)
+	return l, nil
 }
 
 // verifyStored compares a password with the user's hash in the store, and renews an outdated hash.
-func (a *Authenticator) verifyStored(ctx context.Context, u mailbox.User, password string) (mailbox.User, string, error) {
+func (a *Authenticator) verifyStored(ctx context.Context, u mailbox.User, password string) (Login, error) {
 	switch {
-	case u.Password == "" || password == "" || len(password) > MaxPasswordLen:
-		return a.refuse(ctx, password, "no-password")
+	case u.DefersToSources() || password == "" || len(password) > MaxPasswordLen:
+		return Login{}, a.refuse(ctx, password, "no-password")
 	case u.Locked():
-		return a.refuse(ctx, password, "locked")
+		return Login{}, a.refuse(ctx, password, "locked")
 	}
 	renew := a.o.Renew != nil && a.o.Hasher.Outdated(u.Password)
 	rememberFor := u.Name
@@ -120,19 +122,20 @@ func (a *Authenticator) verifyStored(ctx context.Context, u mailbox.User, passwo
 	right, odd, err := a.o.Hasher.checkUser(ctx, rememberFor, u.Password, password)
 	switch {
 	case err != nil:
-		return mailbox.User{}, "", err
+		return Login{}, err
 	case !right:
 		if err := a.o.Hasher.disguise(ctx, password, odd); err != nil {
-			return mailbox.User{}, "", err
+			return Login{}, err
 		}
-		return mailbox.User{}, "wrong-password", ErrCredentials
+		return Login{}, wrongCredentials("wrong-password")
 	case u.Disabled:
-		return u, "", ErrDisabled
+		return Login{}, ErrDisabled
 	}
+	l := NewLogin(u, ByPassword)
 	if renew {
-		u.Password = a.renewHash(ctx, u, password)
+		l.Hash = a.renewHash(ctx, u, password)
 	}
-	return u, "", nil
+	return l, nil
 }
 
 // renewHash is called after a password was verified. It replaces the stored hash of the password by
@@ -162,15 +165,15 @@ func (a *Authenticator) renewHash(ctx context.Context, u mailbox.User, password 
 	return stored.Password
 }
 
-// refuse returns ErrCredentials after the time that the check of a wrong password takes.
-func (a *Authenticator) refuse(ctx context.Context, password, reason string) (mailbox.User, string, error) {
+// refuse returns wrongCredentials after the time that the check of a wrong password takes.
+func (a *Authenticator) refuse(ctx context.Context, password, reason string) error {
 	password = password[:min(len(password), MaxPasswordLen)]
 	err := a.o.Hasher.spend(ctx, password)
 	if err == nil {
 		err = a.o.Hasher.disguise(ctx, password, 0)
 	}
 	if err != nil {
-		return mailbox.User{}, "", err
+		return err
 	}
-	return mailbox.User{}, reason, ErrCredentials
+	return wrongCredentials(reason)
 }

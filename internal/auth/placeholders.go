@@ -5,7 +5,6 @@ import (
 	"strings"
 
 	"github.com/starling-mail/starling/internal/base/lazy"
-	"github.com/starling-mail/starling/mailbox"
 )
 
 // Lists and tables of users have texts in place of a password that must never work as one.
@@ -28,9 +27,12 @@ func IsMissingPassword(text string) bool { return IsNull(text) || blankMark().Ma
 // IsLockMark reports whether a text stands in place of a password to lock it, as ! and *LK* do.
 func IsLockMark(text string) bool { return lockMark().MatchString(text) }
 
+// trimShadowLock removes the exclamation marks with which /etc/shadow and files like it lock a password.
+func trimShadowLock(text string) string { return strings.TrimLeft(text, "!") }
+
 // LooksLocked reports whether a text is a hash after a lock, such as !{SHA}...
 func LooksLocked(text string) bool {
-	hash := strings.TrimLeft(text, mailbox.LockMark)
+	hash := trimShadowLock(text)
 	return hash != text && LooksHashed(hash)
 }
 
@@ -39,7 +41,7 @@ var errPlaceholder = errors.New("not a password, but a mark for a locked or miss
 // ParseStored is ParseSecret for the password field of a list or table. If scheme is not empty, it is
 // the scheme of texts that name none. Even with the scheme PLAIN, a placeholder is no password.
 func ParseStored(text, scheme string) (Secret, error) {
-	unlocked := strings.TrimLeft(text, mailbox.LockMark)
+	unlocked := trimShadowLock(text)
 	switch {
 	case unlocked == "", LooksHashed(unlocked):
 		return ParseSecret(text)

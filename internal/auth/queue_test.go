@@ -25,7 +25,7 @@ func TestLoginsTogether(t *testing.T) {
 			var all sync.WaitGroup
 			for range devices {
 				all.Go(func() {
-					if _, err := s.Login(context.Background(), netip.Addr{}, "alice", password); err == nil {
+					if _, err := s.tryPassword(context.Background(), netip.Addr{}, "alice", password); err == nil {
 						mu.Lock()
 						logins++
 						mu.Unlock()

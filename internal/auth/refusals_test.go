@@ -12,7 +12,7 @@ func TestRefusals(t *testing.T) {
 	s := newTestServer(t, func(o *Options) { o.Throttle.Disabled = true })
 	fail := func(user, password string) {
 		t.Helper()
-		if _, err := s.Login(t.Context(), testRemote, user, password); err == nil {
+		if _, err := s.tryPassword(t.Context(), testRemote, user, password); err == nil {
 			t.Errorf("%s is logged in", user)
 		}
 	}
@@ -41,7 +41,7 @@ func TestRefusals(t *testing.T) {
 func TestRefusedIdentityIsNoOutage(t *testing.T) {
 	a, upstreams, _ := newUpstreamAuth(t, new(bytes.Buffer))
 	upstreams.err = errMayNotAct
-	_, err := a.LoginAs(t.Context(), testRemote, Credentials{User: "bob@far.example", Password: "one", Identity: "carol@far.example"})
+	_, err := a.Authenticate(t.Context(), testRemote, Credentials{User: "bob@far.example", Password: "one", Identity: "carol@far.example"})
 	if list := a.Refusals(); err == nil || len(list) != 1 || list[0].Reason != "not-authorized" {
 		t.Errorf("%v, %+v", err, list)
 	}

@@ -49,7 +49,7 @@ func TestRename(t *testing.T) {
 			t.Fatalf("got %v, %v; want %v", got, err, want)
 		}
 		for name, want := range map[string]bool{"alicia": true, "al": true, "alice": keep} {
-			u, err := s.Login(t.Context(), testRemote, name, "secret")
+			u, err := s.tryPassword(t.Context(), testRemote, name, "secret")
 			if works := err == nil && u.Account == s.alice.Account; works != want {
 				t.Errorf("keep %v: the login as %s: %v", keep, name, err)
 			}

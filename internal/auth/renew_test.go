@@ -76,7 +76,7 @@ func TestRenew(t *testing.T) {
 			}
 			return s.store.RenewPassword(ctx, name, old, renewed)
 		}})
-	if _, err := set.Login(t.Context(), testRemote, "alice", "secret"); err != nil {
+	if _, err := set.tryPassword(t.Context(), testRemote, "alice", "secret"); err != nil {
 		t.Error(err)
 	}
 	if err := third.login(t, "secret"); !errors.Is(err, ErrCredentials) {
@@ -102,9 +102,9 @@ func TestRenewForeign(t *testing.T) {
 		}
 		before := a.Stats()
 		for range 3 { // the last two from the cache
-			u, err := s.Login(t.Context(), testRemote, "alice", "secret1")
-			if err != nil || u.Password != s.store.users[s.alice.Name].Password {
-				t.Errorf("logged in with the hash %s, %v", u.Password, err)
+			u, err := s.tryPassword(t.Context(), testRemote, "alice", "secret1")
+			if err != nil || u.Hash != s.store.users[s.alice.Name].Password {
+				t.Errorf("logged in with the hash %s, %v", u.Hash, err)
 			}
 		}
 		after := a.Stats()
@@ -137,9 +137,9 @@ func TestRenewTwice(t *testing.T) {
 		if err := s.SetPassword(t.Context(), "alice", "secret"); err != nil {
 			t.Fatal(err)
 		}
-		u, err := a.Login(t.Context(), testRemote, "alice", "secret")
-		if stored := s.store.users[s.alice.Name].Password; err != nil || (u.Password == stored) != (password == "secret") {
-			t.Errorf("the other login has set the hash of %q: logged in with %s, stored %s, %v", password, u.Password, stored, err)
+		u, err := a.tryPassword(t.Context(), testRemote, "alice", "secret")
+		if stored := s.store.users[s.alice.Name].Password; err != nil || (u.Hash == stored) != (password == "secret") {
+			t.Errorf("the other login has set the hash of %q: logged in with %s, stored %s, %v", password, u.Hash, stored, err)
 		}
 	}
 }

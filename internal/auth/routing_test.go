@@ -31,7 +31,7 @@ func TestInvalidNameReachesNobody(t *testing.T) {
 		o.Sources = sources
 	})
 	appPassword, _ := AppPasswordFrom("any text")
-	_, err := s.Login(t.Context(), testRemote, "a b", appPassword)
+	_, err := s.tryPassword(t.Context(), testRemote, "a b", appPassword)
 	if !errors.Is(err, ErrCredentials) || s.Refusals()[0].Reason != "bad-name" {
 		t.Errorf("got %v and the refusals %+v", err, s.Refusals())
 	}
@@ -47,7 +47,7 @@ func TestWaitingGuessesReadNoUser(t *testing.T) {
 		guess(t, s.throttle, "", testRemote.String(), addressAllowance+5)
 		for range 5 {
 			impatient, cancel := context.WithTimeout(t.Context(), time.Millisecond)
-			_, err := s.Login(impatient, testRemote, "al", "guess")
+			_, err := s.tryPassword(impatient, testRemote, "al", "guess")
 			cancel()
 			if mailbox.KindOf(err) != mailbox.Unavailable {
 				t.Fatal(err)
@@ -64,7 +64,7 @@ func TestProofIsNotPassedToBackend(t *testing.T) {
 	backend := new(fakeUpstreams)
 	s := newTestServer(t, func(o *Options) { o.Upstreams = backend })
 	c := Credentials{User: "bob@far.example", Mechanism: "EXTERNAL", Proof: &Proof{certified: true}}
-	if _, err := s.LoginAs(t.Context(), testRemote, c); !errors.Is(err, ErrCredentials) || len(backend.asked) > 0 {
+	if _, err := s.Authenticate(t.Context(), testRemote, c); !errors.Is(err, ErrCredentials) || len(backend.asked) > 0 {
 		t.Errorf("got %v, and the backend was asked for %v", err, backend.asked)
 	}
 }
@@ -84,7 +84,7 @@ func TestSourcesDependOnProtocol(t *testing.T) {
 		a, sources := newSourceAuth(t, new(bytes.Buffer))
 		a.o.Sources = smtpSources{sources}
 		for protocol, want := range map[string]error{ProtocolSMTP: nil, ProtocolIMAP: ErrCredentials} {
-			_, err := a.LoginAs(t.Context(), testRemote, Credentials{User: "alice", Password: "secret", Protocol: protocol})
+			_, err := a.Authenticate(t.Context(), testRemote, Credentials{User: "alice", Password: "secret", Protocol: protocol})
 			if !errors.Is(err, want) {
 				t.Errorf("%s: got %v, want %v", protocol, err, want)
 			}
@@ -97,7 +97,7 @@ func TestIdentitiesThatNameNobody(t *testing.T) {
 	succeed(t, second(s.Add(t.Context(), NewUser{Name: "root", Password: "secret", Admin: true})))
 	s.store.users[""] = mailbox.User{} // an invalid name must not be looked up
 	for _, identity := range []string{"a b", "mailto:alice@example.org"} {
-		_, err := s.LoginAs(t.Context(), testRemote, Credentials{User: "root", Password: "secret", Identity: identity})
+		_, err := s.Authenticate(t.Context(), testRemote, Credentials{User: "root", Password: "secret", Identity: identity})
 		if err != errMayNotAct {
 			t.Errorf("%q: got %v, want %v", identity, err, errMayNotAct)
 		}
@@ -117,7 +117,7 @@ func TestLogOfRefusedTokens(t *testing.T) {
 		"of another service": `"found":"other"`,
 	} {
 		log.Reset()
-		_, err := s.LoginAs(t.Context(), testRemote, Credentials{Token: token, Mechanism: OAuthBearer})
+		_, err := s.Authenticate(t.Context(), testRemote, Credentials{Token: token, Mechanism: OAuthBearer})
 		if err == nil || !strings.Contains(log.String(), want) {
 			t.Errorf("%s: got %v and the log %s, want %s", token, err, &log, want)
 		}
@@ -133,7 +133,7 @@ func (backendRefusal) ServerText() string { return "NO ask your administrator" }
 func TestRefusalHasTextOfBackend(t *testing.T) {
 	a, backend, _ := newUpstreamAuth(t, new(bytes.Buffer))
 	backend.err = backendRefusal{errors.New("refused")}
-	_, err := a.Login(t.Context(), testRemote, "bob@far.example", "secret")
+	_, err := a.tryPassword(t.Context(), testRemote, "bob@far.example", "secret")
 	if list := a.Refusals(); err == nil || list[0].Text != "NO ask your administrator" {
 		t.Errorf("got %v and the refusals %+v", err, list)
 	}
@@ -152,7 +152,7 @@ func TestOutagesOfBridgedUsers(t *testing.T) {
 	succeed(t, second(s.AddAppPassword(t.Context(), ada, mailbox.AppPassword{Name: "phone", Hash: hash})))
 	for _, store := range []error{nil, errOutage} {
 		s.store.fail = store
-		_, err := s.Login(t.Context(), testRemote, ada, password)
+		_, err := s.tryPassword(t.Context(), testRemote, ada, password)
 		if err != errOutage || s.Refusals()[0].Reason != ReasonUnavailable {
 			t.Errorf("with the store's error %v: got %v and the refusals %+v", store, err, s.Refusals())
 		}
@@ -166,10 +166,10 @@ func TestRenewedHashIsRemembered(t *testing.T) {
 	stronger, err := NewHasher(HashOptions{Memory: 16, Time: 2, Logins: memory})
 	succeed(t, err)
 	a := New(Options{Users: s.store, Names: newTestNames(t), Hasher: stronger, Renew: s.store.RenewPassword})
-	u, err := a.Login(t.Context(), testRemote, "alice", "secret")
+	u, err := a.tryPassword(t.Context(), testRemote, "alice", "secret")
 	succeed(t, err)
-	if stronger.Outdated(u.Password) || !memory.Verified(u.Name, u.Password, "secret") {
-		t.Errorf("the hash %s is outdated, or not remembered", u.Password)
+	if stronger.Outdated(u.Hash) || !memory.Verified(u.Name, u.Hash, "secret") {
+		t.Errorf("the hash %s is outdated, or not remembered", u.Hash)
 	}
 	if hashes := a.Stats().Hashes; hashes != 2 {
 		t.Errorf("got %d hashes, want the old one and the new one", hashes)

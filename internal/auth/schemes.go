@@ -37,17 +37,19 @@ func (s Secret) Scheme() string {
 
 // Lock returns the secret of a user who cannot log in until an administrator enables the user.
 func (s Secret) Lock() Secret {
-	return Secret{Hash: mailbox.LockMark + strings.TrimPrefix(s.Hash, mailbox.LockMark), LockedPassword: s.plainText()}
+	return Secret{Hash: mailbox.AddLock(s.Hash), LockedPassword: s.plainText()}
 }
 
 // Locked reports whether s is a result of Lock.
 func (s Secret) Locked() bool {
-	return strings.HasPrefix(s.Hash, mailbox.LockMark) || s.LockedPassword != ""
+	_, locked := mailbox.CutLock(s.Hash)
+	return locked || s.LockedPassword != ""
 }
 
 // Unlock reverts Lock.
 func (s Secret) Unlock() Secret {
-	return Secret{Password: s.plainText(), Hash: strings.TrimPrefix(s.Hash, mailbox.LockMark)}
+	hash, _ := mailbox.CutLock(s.Hash)
+	return Secret{Password: s.plainText(), Hash: hash}
 }
 
 // plainText returns the password if it still has to be hashed, and otherwise "".
@@ -81,7 +83,7 @@ func LooksHashed(text string) bool {
 // password is locked (see mailbox.User.Locked). The error tells why the hash cannot be used, and
 // contains no part of the text.
 func ParseSecret(text string) (Secret, error) {
-	if hash := strings.TrimLeft(text, mailbox.LockMark); hash != text {
+	if hash := trimShadowLock(text); hash != text {
 		if hash == "" {
 			return Secret{}.Lock(), nil
 		}

@@ -8,6 +8,7 @@ import (
 	"crypto/tls"
 	"crypto/x509"
 	"errors"
+	"net/netip"
 	"strings"
 
 	"github.com/emersion/go-sasl"
@@ -199,9 +200,8 @@ func channelBindings(
 // Keys implements KeyStore. The salt for a user without SCRAM keys is always the same, as if the
 // user had some. So it does not tell who has an account here.
 func (a *Authenticator) Keys(ctx context.Context, user string) (Keys, error) {
-	user = a.splitAgent(Credentials{User: user}).User // in "alice*root", the password is that of root
-	name, err := a.o.Names.Normalize(user)
-	if err == nil {
+	name := a.newRequest(netip.Addr{}, Credentials{User: user}, nil).name // in "alice*root", that of root
+	if name != "" {
 		u, err := a.usersFor(Credentials{}).User(ctx, name)
 		if err != nil && mailbox.KindOf(err) != mailbox.NonExistent {
 			return Keys{}, err
@@ -221,22 +221,25 @@ func (a *Authenticator) Keys(ctx context.Context, user string) (Keys, error) {
 	}}, nil
 }
 
-// verifyProof finishes a login by SCRAM or with a certificate. With ErrCredentials, it also returns
-// the reason.
-func (a *Authenticator) verifyProof(ctx context.Context, r request) (u mailbox.User, reason string, err error) {
+// verifyProof finishes a login by SCRAM or with a certificate.
+func (a *Authenticator) verifyProof(ctx context.Context, r request) (Login, error) {
 	if r.Proof.err != nil {
-		return mailbox.User{}, "", r.Proof.err
+		return Login{}, r.Proof.err
 	}
-	u, reason, err = a.trusted(ctx, r, r.User)
+	u, err := a.findVerified(ctx, r, r.name)
+	method := BySCRAM
 	switch {
-	case err != nil && !errors.Is(err, ErrDisabled):
-		return mailbox.User{}, reason, err
+	case err != nil && !errors.Is(err, ErrDisabled): // only a right proof may reveal a disabled user
+		return Login{}, err
 	case r.Proof.certified:
-		return u, "", err
+		method = ByCertificate
 	case r.Proof.fault != "":
-		return mailbox.User{}, r.Proof.fault, ErrCredentials
+		return Login{}, wrongCredentials(r.Proof.fault)
 	case u.Password != r.Proof.hash: // the password was changed during the exchange
-		return mailbox.User{}, "wrong-password", ErrCredentials
+		return Login{}, wrongCredentials("wrong-password")
 	}
-	return u, "", err
+	if err != nil {
+		return Login{}, err
+	}
+	return NewLogin(u, method), nil
 }

@@ -50,7 +50,7 @@ func talk(t *testing.T, s *testServer, mechanism string, e Exchange, client *scr
 	t.Helper()
 	e.Keys = func(user string) (Keys, error) { return s.Keys(t.Context(), user) }
 	e.Login = func(c Credentials) error {
-		_, err := s.LoginAs(t.Context(), testRemote, c)
+		_, err := s.Authenticate(t.Context(), testRemote, c)
 		return err
 	}
 	server, ok := e.Server(mechanism)
@@ -134,7 +134,7 @@ func TestSCRAM(t *testing.T) {
 	}
 	// After a login with the password, the user has keys.
 	s.o.Renew = s.store.RenewPassword
-	if _, err := s.Login(t.Context(), testRemote, "old", "secret"); err != nil {
+	if _, err := s.tryPassword(t.Context(), testRemote, "old", "secret"); err != nil {
 		t.Fatal(err)
 	}
 	if err := talk(t, s, SCRAM, Exchange{}, scramClient(t, "old", "secret", "").NewConversation()); err != nil {

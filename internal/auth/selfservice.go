@@ -2,7 +2,6 @@ package auth
 
 import (
 	"context"
-	"strings"
 
 	"github.com/starling-mail/starling/mailbox"
 )
@@ -46,7 +45,7 @@ func (s *Service) endsSelfService(ctx context.Context, u mailbox.User, secret Se
 	var same bool
 	var err error
 	if secret.Hash != "" {
-		same, err = s.hasher.standsFor(ctx, stored, strings.TrimPrefix(secret.Hash, mailbox.LockMark))
+		same, err = s.hasher.standsFor(ctx, stored, secret.Unlock().Hash)
 	} else {
 		same, err = s.hasher.Verify(ctx, stored, secret.plainText())
 	}

@@ -34,7 +34,7 @@ func TestAppPasswordFollowsSource(t *testing.T) {
 			}
 			sources.user.AppPasswords = []mailbox.AppPassword{p}
 			sources.remembered, sources.password = c.remembered, c.password
-			_, err := a.Login(t.Context(), testRemote, "alice", password)
+			_, err := a.tryPassword(t.Context(), testRemote, "alice", password)
 			if !errors.Is(err, c.want) {
 				t.Errorf("%s: %v, want %v", name, err, c.want)
 			}
@@ -58,7 +58,7 @@ func TestEndedAppPasswordOfLeaver(t *testing.T) {
 			sources.user.Password = user.Password
 			sources.password = SourcePassword{Source: "staff", Confirmed: true, Digest: "second"}
 			sources.remembered = sources.password
-			_, err := a.Login(t.Context(), testRemote, "alice", password)
+			_, err := a.tryPassword(t.Context(), testRemote, "alice", password)
 			if !errors.Is(err, ErrDisabled) {
 				t.Errorf("%s: %v, want %v", name, err, ErrDisabled)
 			}

@@ -28,7 +28,7 @@ type Sources interface {
 	// source did not answer. It is ErrCredentials for a wrong password, ErrAddress if the password is
 	// right, but not with the client's address remote, and ErrDisabled or
 	// ErrExpired if a source refuses the user in spite of the right password.
-	Verify(ctx context.Context, remote netip.Addr, name, password string) (mailbox.User, error)
+	Verify(ctx context.Context, remote netip.Addr, name, password string) (SourceUser, error)
 
 	// For returns the sources for logins with c.Protocol, c.Port, c.Attempt and c.Peer, on which the answers
 	// can depend.
@@ -38,6 +38,12 @@ type Sources interface {
 	Version() uint64
 }
 
+// A SourceUser is a user whose password a login source has verified.
+type SourceUser struct {
+	mailbox.User
+	VerifiedBy mailbox.SourceLogin
+}
+
 // noticeSourceChanges drops the cached logins that a change of the sources may have made invalid.
 func (a *Authenticator) noticeSourceChanges() {
 	if a.o.Sources != nil {
@@ -45,20 +51,12 @@ func (a *Authenticator) noticeSourceChanges() {
 	}
 }
 
-// sourcesFor returns the sources for a login. There must be some.
-func (a *Authenticator) sourcesFor(c Credentials) Sources {
-	if a.o.Sources == nil {
-		return nil
-	}
-	return a.o.Sources.For(c)
-}
-
 // usersFor returns the users who may log in as c does.
 func (a *Authenticator) usersFor(c Credentials) Directory {
 	if a.o.Sources == nil {
 		return a.o.Users
 	}
-	return a.sourcesFor(c)
+	return a.o.Sources.For(c)
 }
 
 // SourceStats are the counts of one source of users.
@@ -71,28 +69,27 @@ type SourceStats struct {
 	Spent   time.Duration // sum of the time until the answers
 }
 
-// askSources verifies a password with the sources. With ErrCredentials, it also returns the reason,
-// in one word.
-func (a *Authenticator) askSources(ctx context.Context, r request, name string) (mailbox.User, string, error) {
+// askSources verifies a password with the sources.
+func (a *Authenticator) askSources(ctx context.Context, r request, name string) (SourceUser, error) {
 	password := r.Password
 	if password == "" || len(password) > MaxPasswordLen {
-		return a.refuse(ctx, password, "no-password")
+		return SourceUser{}, a.refuse(ctx, password, "no-password")
 	}
-	u, err := a.sourcesFor(r.Credentials).Verify(ctx, r.remote, name, password)
+	u, err := a.o.Sources.For(r.Credentials).Verify(ctx, r.remote, name, password)
 	refused, hasText := errors.AsType[*RefusedError](err)
 	switch {
 	case hasText:
-		return mailbox.User{}, "wrong-password", refused
+		return SourceUser{}, withReason("wrong-password", refused)
 	case mailbox.KindOf(err) == mailbox.NonExistent:
-		return a.refuse(ctx, password, "unknown-user")
+		return SourceUser{}, a.refuse(ctx, password, "unknown-user")
 	case errors.Is(err, ErrAddress):
-		return a.refuse(ctx, password, "address")
+		return SourceUser{}, a.refuse(ctx, password, "address")
 	case errors.Is(err, ErrCredentials):
-		return a.refuse(ctx, password, "wrong-password")
+		return SourceUser{}, a.refuse(ctx, password, "wrong-password")
 	case err == nil && u.Disabled:
-		return u, "", ErrDisabled
+		return SourceUser{}, ErrDisabled
 	}
-	return u, "", err
+	return u, err
 }
 
 // alignRefusal makes refused logins equally long, so that their duration does not tell whether the

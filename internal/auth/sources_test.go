@@ -32,20 +32,20 @@ func (f *fakeSources) PasswordOf(_ context.Context, _ string, fresh bool) (Sourc
 	return f.remembered, f.err
 }
 
-func (f *fakeSources) Verify(_ context.Context, remote netip.Addr, name, password string) (mailbox.User, error) {
+func (f *fakeSources) Verify(_ context.Context, remote netip.Addr, name, password string) (SourceUser, error) {
 	f.asked = append(f.asked, name)
 	time.Sleep(100 * time.Millisecond) // fake time
 	switch {
 	case f.err != nil:
-		return mailbox.User{}, f.err
+		return SourceUser{}, f.err
 	case len(f.user.From) > 0 && !permits(f.user.From, remote):
-		return mailbox.User{}, ErrAddress
+		return SourceUser{}, ErrAddress
 	case name != "alice@example.org" || remote != testRemote:
-		return mailbox.User{}, &mailbox.Error{Kind: mailbox.NonExistent}
+		return SourceUser{}, &mailbox.Error{Kind: mailbox.NonExistent}
 	case password != "secret":
-		return mailbox.User{}, ErrCredentials
+		return SourceUser{}, ErrCredentials
 	}
-	return f.user, nil
+	return SourceUser{User: f.user}, nil
 }
 
 func (f *fakeSources) User(context.Context, string) (mailbox.User, error) { return f.user, f.err }
@@ -85,7 +85,7 @@ func TestSources(t *testing.T) {
 			{"alice", strings.Repeat("x", MaxPasswordLen+1), ErrCredentials, ""},
 		} {
 			sources.asked = nil
-			u, err := a.Login(t.Context(), testRemote, c.user, c.password)
+			u, err := a.tryPassword(t.Context(), testRemote, c.user, c.password)
 			if !errors.Is(err, c.want) || strings.Join(sources.asked, " ") != c.asked {
 				t.Errorf("%s with %.10s: %v, %v, asked for %q", c.user, c.password, u, err, sources.asked)
 			}
@@ -96,11 +96,11 @@ func TestSources(t *testing.T) {
 			}
 		}
 		sources.user.Disabled = true
-		if _, err := a.Login(t.Context(), netip.Addr{}, "alice", "secret"); err != nil {
+		if _, err := a.tryPassword(t.Context(), netip.Addr{}, "alice", "secret"); err != nil {
 			t.Errorf("a cached login fails without the source: %v", err)
 		}
 		a.ForgetAll()
-		if _, err := a.Login(t.Context(), testRemote, "alice", "secret"); !errors.Is(err, ErrDisabled) {
+		if _, err := a.tryPassword(t.Context(), testRemote, "alice", "secret"); !errors.Is(err, ErrDisabled) {
 			t.Errorf("login of a user disabled in the store: got %v, want ErrDisabled", err)
 		}
 	})
@@ -118,15 +118,15 @@ func TestNetworks(t *testing.T) {
 		sources.user.AppPasswords = []mailbox.AppPassword{{Hash: hash}}
 		logins := map[string]func(netip.Addr) error{
 			"password": func(remote netip.Addr) error {
-				_, err := a.Login(t.Context(), remote, "alice", "secret")
+				_, err := a.tryPassword(t.Context(), remote, "alice", "secret")
 				return err
 			},
 			"app password": func(remote netip.Addr) error {
-				_, err := a.Login(t.Context(), remote, "alice", strings.Repeat("a", appPasswordLen))
+				_, err := a.tryPassword(t.Context(), remote, "alice", strings.Repeat("a", appPasswordLen))
 				return err
 			},
 			"token": func(remote netip.Addr) error {
-				_, _, err := a.trusted(t.Context(), request{remote: remote}, "alice")
+				_, err := a.findVerified(t.Context(), request{remote: remote}, "alice@example.org")
 				return err
 			},
 		}
@@ -152,7 +152,7 @@ func TestSourceDown(t *testing.T) {
 		sources.err = &mailbox.Error{Kind: mailbox.Unavailable}
 		start := time.Now()
 		for i := range 20 {
-			if _, err := a.Login(t.Context(), testRemote, "alice", fmt.Sprint("secret", i)); mailbox.KindOf(err) != mailbox.Unavailable {
+			if _, err := a.tryPassword(t.Context(), testRemote, "alice", fmt.Sprint("secret", i)); mailbox.KindOf(err) != mailbox.Unavailable {
 				t.Error(err)
 			}
 		}
@@ -174,7 +174,7 @@ func TestRefusalsAreAlike(t *testing.T) {
 		a.throttle.o.Disabled = true
 		for i, user := range []string{"alice", "bob", "eve@example.org"} {
 			start := time.Now()
-			if _, err := a.Login(t.Context(), testRemote, user, "wrong"); !errors.Is(err, ErrCredentials) {
+			if _, err := a.tryPassword(t.Context(), testRemote, user, "wrong"); !errors.Is(err, ErrCredentials) {
 				t.Error(err)
 			}
 			if took := time.Since(start); took != 100*time.Millisecond {
@@ -190,11 +190,11 @@ func TestAppPasswordNeedsSource(t *testing.T) {
 		password, hash := AppPasswordFrom("secret")
 		a, sources := newSourceAuth(t, new(bytes.Buffer), mailbox.User{Name: "alice@example.org"})
 		sources.user.AppPasswords = []mailbox.AppPassword{{Name: "phone", Hash: hash}}
-		if _, err := a.Login(t.Context(), testRemote, "alice", password); err != nil || len(sources.asked) > 0 {
+		if _, err := a.tryPassword(t.Context(), testRemote, "alice", password); err != nil || len(sources.asked) > 0 {
 			t.Errorf("%v, asked for the password of %q", err, sources.asked)
 		}
 		sources.err = &mailbox.Error{Kind: mailbox.NonExistent}
-		if _, err := a.Login(t.Context(), testRemote, "alice", password); !errors.Is(err, ErrCredentials) {
+		if _, err := a.tryPassword(t.Context(), testRemote, "alice", password); !errors.Is(err, ErrCredentials) {
 			t.Errorf("login of a user who has left the source: got %v, want ErrCredentials", err)
 		}
 	})
@@ -215,10 +215,10 @@ func TestAppPasswordDuringOutage(t *testing.T) {
 		alice := mailbox.User{Name: "alice@example.org", AppPasswords: []mailbox.AppPassword{{Name: "phone", Hash: hash}}}
 		a, sources := newSourceAuth(t, new(bytes.Buffer), alice)
 		a.o.Sources = refusingSources{sources}
-		if _, err := a.Login(t.Context(), testRemote, "alice", right); mailbox.KindOf(err) != mailbox.Unavailable {
+		if _, err := a.tryPassword(t.Context(), testRemote, "alice", right); mailbox.KindOf(err) != mailbox.Unavailable {
 			t.Errorf("the right app password: %v", err)
 		}
-		if _, err := a.Login(t.Context(), testRemote, "alice", wrong); !errors.Is(err, ErrCredentials) {
+		if _, err := a.tryPassword(t.Context(), testRemote, "alice", wrong); !errors.Is(err, ErrCredentials) {
 			t.Errorf("a wrong app password: %v", err)
 		}
 	})
@@ -230,10 +230,10 @@ func TestIdentityIsLoginName(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		a, sources := newSourceAuth(t, new(bytes.Buffer))
 		sources.user.Name = "alice.smith@example.org"
-		if u, err := a.LoginAs(t.Context(), testRemote, Credentials{Identity: "alice", User: "alice", Password: "secret"}); err != nil || u.Name != sources.user.Name {
+		if u, err := a.Authenticate(t.Context(), testRemote, Credentials{Identity: "alice", User: "alice", Password: "secret"}); err != nil || u.Name != sources.user.Name {
 			t.Errorf("%v, %v", u, err)
 		}
-		if _, err := a.LoginAs(t.Context(), testRemote, Credentials{Identity: "bob", User: "alice", Password: "secret"}); mailbox.KindOf(err) != mailbox.NoPerm {
+		if _, err := a.Authenticate(t.Context(), testRemote, Credentials{Identity: "bob", User: "alice", Password: "secret"}); mailbox.KindOf(err) != mailbox.NoPerm {
 			t.Errorf("alice logs in for bob: got %v, want an error of kind NoPerm", err)
 		}
 	})
@@ -253,7 +253,7 @@ func TestChangedSourceEndsCachedLogins(t *testing.T) {
 		sources := &changingSources{fakeSources: fake}
 		a.o.Sources = sources
 		for i, want := range []error{nil, nil, ErrDisabled} {
-			if _, err := a.Login(t.Context(), testRemote, "alice", "secret"); !errors.Is(err, want) {
+			if _, err := a.tryPassword(t.Context(), testRemote, "alice", "secret"); !errors.Is(err, want) {
 				t.Errorf("login %d: %v", i, err)
 			}
 			fake.err = ErrDisabled
@@ -269,14 +269,14 @@ func TestAliasesShareTheThrottle(t *testing.T) {
 		bob := mailbox.User{Name: "bob@example.org", Aliases: []string{"info@example.org"}}
 		a, sources := newSourceAuth(t, new(bytes.Buffer), bob)
 		sources.user.Name = "a.liddell@example.org"
-		if _, err := a.Login(t.Context(), testRemote, "alice", "secret"); err != nil {
+		if _, err := a.tryPassword(t.Context(), testRemote, "alice", "secret"); err != nil {
 			t.Fatal(err)
 		}
 		guesser := netip.MustParseAddr("198.51.100.1")
 		for _, names := range [][2]string{{"bob", "info"}, {"a.liddell", "alice"}} {
-			a.Login(t.Context(), guesser, names[0], "first")
+			a.tryPassword(t.Context(), guesser, names[0], "first")
 			begun := time.Now()
-			a.Login(t.Context(), guesser, names[1], "second")
+			a.tryPassword(t.Context(), guesser, names[1], "second")
 			if took := time.Since(begun); took < a.throttle.o.Base {
 				t.Errorf("a guess for %s after one for %s takes %v", names[1], names[0], took)
 			}

@@ -28,7 +28,7 @@ func TestEachResultIsReported(t *testing.T) {
 		{errors.New(strings.Repeat("e", 500)), Stats{Errors: 1}, ReasonUnavailable, strings.Repeat("e", maxRefusalText)},
 	} {
 		s := newTestServer(t, func(o *Options) { o.Upstreams = &fakeUpstreams{err: c.answer} })
-		s.Login(t.Context(), testRemote, "bob@far.example", "secret")
+		s.tryPassword(t.Context(), testRemote, "bob@far.example", "secret")
 		c.want.Hashes = 1 // of the store's user
 		if got := s.Stats(); got != c.want {
 			t.Errorf("%.40v: got %+v, want %+v", c.answer, got, c.want)
@@ -51,7 +51,7 @@ func TestDelayedLoginsAreCounted(t *testing.T) {
 		var guesses int
 		guess := func(ctx context.Context) {
 			guesses++
-			go s.Login(ctx, testRemote, "alice", strings.Repeat("x", guesses))
+			go s.tryPassword(ctx, testRemote, "alice", strings.Repeat("x", guesses))
 			synctest.Wait()
 		}
 		ctx, leave := context.WithCancel(t.Context())

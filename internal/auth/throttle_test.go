@@ -339,14 +339,14 @@ func TestWaitEndsWithContext(t *testing.T) {
 		asked := s.store.count()
 		ctx, cancel := context.WithTimeout(t.Context(), time.Minute)
 		defer cancel()
-		if _, err := s.Login(ctx, testRemote, "alice", "secret"); !errors.Is(err, context.DeadlineExceeded) {
+		if _, err := s.tryPassword(ctx, testRemote, "alice", "secret"); !errors.Is(err, context.DeadlineExceeded) {
 			t.Error(err)
 		}
 		if s.store.count() != asked {
 			t.Error("the store was asked before the attempt's turn")
 		}
 		start := time.Now()
-		if _, err := s.Login(t.Context(), testRemote, "alice", "secret"); err != nil || time.Since(start) != 59*time.Minute {
+		if _, err := s.tryPassword(t.Context(), testRemote, "alice", "secret"); err != nil || time.Since(start) != 59*time.Minute {
 			t.Errorf("%v after %v: the client that has gone still has a turn", err, time.Since(start))
 		}
 	})

@@ -43,49 +43,46 @@ func (e *TokenError) Error() string { return "token refused: " + e.Reason }
 // Unwrap returns ErrCredentials.
 func (e *TokenError) Unwrap() error { return ErrCredentials }
 
-// verifyToken checks the token of a user in the local store. With ErrCredentials, it also returns
-// the reason.
-func (a *Authenticator) verifyToken(ctx context.Context, r request) (u mailbox.User, reason string, err error) {
+// verifyToken checks the token of a user in the local store.
+func (a *Authenticator) verifyToken(ctx context.Context, r request) (Login, error) {
 	if a.o.Tokens == nil {
-		return a.refuse(ctx, "", "no-tokens")
+		return Login{}, a.refuse(ctx, "", "no-tokens")
 	}
 	token, err := a.o.Tokens.Verify(ctx, r.Token)
 	if refused, ok := errors.AsType[*TokenError](err); ok {
-		return mailbox.User{}, refused.Reason, err
+		return Login{}, withReason(refused.Reason, err)
 	}
 	if err != nil {
-		return mailbox.User{}, "", err
+		return Login{}, err
 	}
-	u, reason, err = a.trusted(ctx, r, token.User)
+	u, err := a.findVerified(ctx, r, a.normalize(token.User))
 	if err != nil {
-		return u, reason, err
+		return Login{}, err
 	}
-	if r.User != "" && !a.isNameOf(u, r.User) {
-		return mailbox.User{}, "token-of-other-user", ErrCredentials
+	l := NewLogin(u, ByToken)
+	if r.User != "" && !l.hasName(r.sentName) {
+		return Login{}, wrongCredentials("token-of-other-user")
 	}
-	if r.Until != nil {
-		*r.Until = token.Expires
-	}
-	return u, "", nil
+	l.Expires = token.Expires
+	return l, nil
 }
 
-// trusted returns the user with this name, if the user may log in. The caller has verified the
-// client without a password. With ErrCredentials, trusted also returns the reason.
-func (a *Authenticator) trusted(ctx context.Context, r request, name string) (u mailbox.User, reason string, err error) {
-	name, err = a.o.Names.Normalize(name)
-	if err != nil {
-		return mailbox.User{}, "bad-name", ErrCredentials
+// findVerified returns the user with this normalised name, whom the caller has verified without a
+// password. If the user may not log in, it returns the user together with ErrDisabled.
+func (a *Authenticator) findVerified(ctx context.Context, r request, name string) (mailbox.User, error) {
+	if name == "" {
+		return mailbox.User{}, wrongCredentials("bad-name")
 	}
-	u, err = a.usersFor(r.Credentials).User(ctx, name)
+	u, err := a.usersFor(r.Credentials).User(ctx, name)
 	switch {
 	case mailbox.KindOf(err) == mailbox.NonExistent:
-		return mailbox.User{}, "unknown-user", ErrCredentials
+		return mailbox.User{}, wrongCredentials("unknown-user")
 	case err != nil:
-		return mailbox.User{}, "", err
+		return mailbox.User{}, err
 	case !u.MayLogIn():
-		return u, "", ErrDisabled
+		return u, refusalError{err: ErrDisabled, user: u.Name}
 	case !permits(u.From, r.remote):
-		return u, "address", ErrAddress
+		return mailbox.User{}, withReason("address", ErrAddress)
 	}
-	return u, "", nil
+	return u, nil
 }

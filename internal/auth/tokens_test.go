@@ -66,20 +66,19 @@ func TestTokens(t *testing.T) {
 		{"alice", "", "down", &mailbox.Error{Kind: mailbox.Unavailable}, ""},
 	} {
 		log.Reset()
-		var until time.Time
-		u, err := s.LoginAs(t.Context(), testRemote, Credentials{User: c.user, Identity: c.identity, Token: c.token, Mechanism: XOAuth2, Until: &until})
+		u, err := s.Authenticate(t.Context(), testRemote, Credentials{User: c.user, Identity: c.identity, Token: c.token, Mechanism: XOAuth2})
 		if !errors.Is(err, c.want) && (c.want == nil || mailbox.KindOf(c.want) != mailbox.Unavailable || mailbox.KindOf(err) != mailbox.Unavailable) {
 			t.Errorf("%+v: %v", c, err)
 		}
-		if err == nil && (u.Name == "" || !until.Equal(tokenEnd)) {
-			t.Errorf("%+v: logged in as %q until %v", c, u.Name, until)
+		if err == nil && (u.Name == "" || !u.Expires.Equal(tokenEnd)) {
+			t.Errorf("%+v: logged in as %q until %v", c, u.Name, u.Expires)
 		}
 		if line := strings.TrimSpace(log.String()); c.reason != "" && (!strings.Contains(line, `"reason":"`+c.reason+`"`) || matchHost(t, line) != testRemote.String()) || strings.Contains(line, c.token) {
 			t.Errorf("%+v: the log has %s", c, line)
 		}
 	}
 	log.Reset()
-	if _, err := s.LoginAs(t.Context(), testRemote, Credentials{User: "alice", Token: "old", Mechanism: XOAuth2}); !errors.Is(err, ErrCredentials) {
+	if _, err := s.Authenticate(t.Context(), testRemote, Credentials{User: "alice", Token: "old", Mechanism: XOAuth2}); !errors.Is(err, ErrCredentials) {
 		t.Errorf("login with an expired token: got %v, want ErrCredentials", err)
 	}
 	if line := strings.TrimSpace(log.String()); !strings.Contains(line, "login with an expired token") || matchHost(t, line) != "" {
@@ -88,7 +87,7 @@ func TestTokens(t *testing.T) {
 	if err := s.login(t, "secret"); err != nil {
 		t.Errorf("login with a password after logins with tokens: %v", err)
 	}
-	if _, err := s.LoginAs(t.Context(), testRemote, Credentials{User: "bob", Password: "for:bob"}); !errors.Is(err, ErrCredentials) {
+	if _, err := s.Authenticate(t.Context(), testRemote, Credentials{User: "bob", Password: "for:bob"}); !errors.Is(err, ErrCredentials) {
 		t.Errorf("login with a token as password: got %v, want ErrCredentials", err)
 	}
 }

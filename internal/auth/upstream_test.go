@@ -54,7 +54,7 @@ func TestUpstreamLogin(t *testing.T) {
 		{User: "bob@far.example", Password: strings.Repeat("x", 2*MaxPasswordLen)}, // the backend has limits of its own
 	} {
 		up.asked = nil
-		u, err := a.LoginAs(t.Context(), testRemote, c)
+		u, err := a.Authenticate(t.Context(), testRemote, c)
 		if err != nil || u.Account != up.account || u.Name != "bob@far.example" {
 			t.Fatalf("%q: %v, %v", c.User, u, err)
 		}
@@ -67,13 +67,13 @@ func TestUpstreamLogin(t *testing.T) {
 	}
 	for written, want := range map[string]string{"": "", "BOB@far.example": "bob@far.example", "no name": "no name"} {
 		up.asked = nil
-		if _, err := a.LoginAs(t.Context(), testRemote, Credentials{User: "Bob@far.example", Password: "one", Identity: written}); err != nil || up.asked[0].Identity != want {
+		if _, err := a.Authenticate(t.Context(), testRemote, Credentials{User: "Bob@far.example", Password: "one", Identity: written}); err != nil || up.asked[0].Identity != want {
 			t.Errorf("identity %q: asked for %q, %v", written, up.asked[0].Identity, err)
 		}
 	}
 	up.asked = nil
 	for _, c := range []Credentials{{User: "alice", Password: "x"}, {User: "alice", Token: "x", Mechanism: XOAuth2}, {User: "", Password: "x"}} {
-		if _, err := a.LoginAs(t.Context(), netip.Addr{}, c); !errors.Is(err, ErrCredentials) {
+		if _, err := a.Authenticate(t.Context(), netip.Addr{}, c); !errors.Is(err, ErrCredentials) {
 			t.Errorf("%q: %v", c.User, err)
 		}
 	}
@@ -95,7 +95,7 @@ func TestTokenIsNoPassword(t *testing.T) {
 		{Credentials{User: "alice", Password: "secret"}, nil},
 		{Credentials{User: "alice", Token: "secret", Mechanism: OAuthBearer}, ErrCredentials},
 	} {
-		if _, err := s.LoginAs(t.Context(), testRemote, c.Credentials); !errors.Is(err, c.want) {
+		if _, err := s.Authenticate(t.Context(), testRemote, c.Credentials); !errors.Is(err, c.want) {
 			t.Errorf("%v, want %v", err, c.want)
 		}
 	}
@@ -123,7 +123,7 @@ func TestUpstreamRefuses(t *testing.T) {
 			start := time.Now()
 			for i := range 4 {
 				shown := Credentials{User: "bob@far.example", Password: fmt.Sprint("geheim", i)}
-				if _, err := a.LoginAs(t.Context(), testRemote, shown); !errors.Is(err, c.err) {
+				if _, err := a.Authenticate(t.Context(), testRemote, shown); !errors.Is(err, c.err) {
 					t.Errorf("%v became %v", c.err, err)
 				}
 			}
@@ -153,7 +153,7 @@ func TestIdentityWithCertificate(t *testing.T) {
 	a, _, store := newUpstreamAuth(t, new(bytes.Buffer))
 	store.users[bob] = mailbox.User{Name: bob, Account: mailbox.NewAccountID()}
 	c := Credentials{User: bob, Identity: "carol@far.example", Mechanism: "EXTERNAL", Proof: &Proof{certified: true}}
-	if u, err := a.LoginAs(t.Context(), testRemote, c); mailbox.KindOf(err) != mailbox.NoPerm {
+	if u, err := a.Authenticate(t.Context(), testRemote, c); mailbox.KindOf(err) != mailbox.NoPerm {
 		t.Errorf("logged in as %q: %v", u.Name, err)
 	}
 }

@@ -34,7 +34,7 @@ func newLoginLab(t *testing.T) loginLab {
 }
 
 func (l loginLab) present(c Credentials) error {
-	_, err := l.LoginAs(l.t.Context(), testRemote, c)
+	_, err := l.Authenticate(l.t.Context(), testRemote, c)
 	return err
 }
 

@@ -86,7 +86,9 @@ func (s *Server) addOperator(ctx context.Context, c *config.Config, o *console.O
 		Log:      s.log,
 	})
 	s.operatorAuth.Store(authenticator)
-	o.Login = authenticator.Login
+	o.Login = func(ctx context.Context, remote netip.Addr, user, password string) (auth.Login, error) {
+		return authenticator.Authenticate(ctx, remote, auth.Credentials{User: user, Password: password})
+	}
 	return nil
 }
 
@@ -108,13 +110,13 @@ func (s *Server) browserTLS() *tls.Config {
 
 // consoleLogin verifies the password of a local user. Users of backends have no account here that
 // they could manage.
-func (s *Server) consoleLogin(ctx context.Context, remote netip.Addr, user, password string) (mailbox.User, error) {
+func (s *Server) consoleLogin(ctx context.Context, remote netip.Addr, user, password string) (auth.Login, error) {
 	if name, err := s.names.Normalize(user); err == nil && s.onUpstream(name) {
-		return mailbox.User{}, &mailbox.Error{Kind: mailbox.NonExistent, Op: "log in to the console"}
+		return auth.Login{}, &mailbox.Error{Kind: mailbox.NonExistent, Op: "log in to the console"}
 	}
-	u, err := s.auth.LoginUncached(ctx, remote, user, password)
+	login, err := s.auth.Authenticate(ctx, remote, auth.Credentials{User: user, Password: password, Uncached: true})
 	if err == nil {
-		s.lastLogins.record(&u, remote, "console")
+		s.lastLogins.record(&login, remote, "console")
 	}
-	return u, err
+	return login, err
 }

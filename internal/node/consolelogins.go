@@ -22,7 +22,7 @@ func (s *Server) consoleLoginRevoked(
 	switch {
 	case s.onUpstream(u.Name): // for example after a migration
 		return true
-	case u.Password != "": // the console compares it
+	case u.HasPassword(): // the console compares it
 		return false
 	case s.sources == nil:
 		return true

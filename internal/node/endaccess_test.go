@@ -149,7 +149,7 @@ func (c heldCredentials) opensIMAP(password string) bool {
 // passesSASL runs an exchange for a client whose certificate names the user.
 func (c heldCredentials) passesSASL(mechanism, response string) (accepted bool) {
 	login := func(shown auth.Credentials) error {
-		_, err := c.site.auth.LoginAs(c.site.t.Context(), netip.Addr{}, shown)
+		_, err := c.site.auth.Authenticate(c.site.t.Context(), netip.Addr{}, shown)
 		accepted = err == nil
 		return err
 	}

@@ -191,9 +191,8 @@ func newLastLogins(store mailstore.Users, log zerolog.Logger) *lastLogins {
 
 // record notes a successful login. It leaves out users whom a backend has verified, and
 // administrators who have logged in for the user.
-func (l *lastLogins) record(u *mailbox.User, remote netip.Addr, protocol string) {
-	verifiedByUpstream := u.OnUpstream() && !u.Bridged()
-	if verifiedByUpstream || u.Agent != nil {
+func (l *lastLogins) record(login *auth.Login, remote netip.Addr, protocol string) {
+	if login.Method == auth.ByBackend || login.Agent != nil {
 		return
 	}
 	l.mu.Lock()
@@ -201,7 +200,7 @@ func (l *lastLogins) record(u *mailbox.User, remote netip.Addr, protocol string)
 	if len(l.waiting) == 0 { // otherwise a write is scheduled or running
 		time.AfterFunc(recordLoginsEvery, l.write)
 	}
-	l.waiting[u.Name] = mailbox.LastLogin{
+	l.waiting[login.Name] = mailbox.LastLogin{
 		At:       time.Now().UTC().Truncate(time.Second),
 		Protocol: protocol,
 		Address:  remote.Unmap(),
@@ -247,12 +246,12 @@ type recordedAuth struct {
 	logins *lastLogins
 }
 
-func (a recordedAuth) LoginAs(ctx context.Context, remote netip.Addr, c auth.Credentials) (mailbox.User, error) {
-	u, err := a.Authenticator.LoginAs(ctx, remote, c)
+func (a recordedAuth) Authenticate(ctx context.Context, remote netip.Addr, c auth.Credentials) (auth.Login, error) {
+	login, err := a.Authenticator.Authenticate(ctx, remote, c)
 	if err == nil {
-		a.logins.record(&u, remote, auth.ProtocolIMAP)
+		a.logins.record(&login, remote, auth.ProtocolIMAP)
 	}
-	return u, err
+	return login, err
 }
 
 // newSASL returns the server that verifies logins for mail servers.
@@ -274,18 +273,18 @@ type verifyOnly struct {
 	node *Node
 }
 
-// LoginAs verifies and records a login for sending mail.
-func (v verifyOnly) LoginAs(ctx context.Context, remote netip.Addr, c auth.Credentials) (mailbox.User, error) {
+// Authenticate verifies and records a login for sending mail.
+func (v verifyOnly) Authenticate(ctx context.Context, remote netip.Addr, c auth.Credentials) (auth.Login, error) {
 	c.Protocol = auth.ProtocolSMTP
 	attempt := clientstage.Attempt{Protocol: "sasl", Stage: clientstage.Login, Address: remote, User: c.User, Password: c.Password}
 	pending := v.node.frontends.Stages.Begin(attempt)
 	defer pending.Cancel() // in case of a panic
-	u, err := v.LoginThrough(ctx, remote, c, v.node.proxy.Check)
+	login, err := v.AuthenticateWith(ctx, remote, c, v.node.proxy.Check)
 	result := passthrough.LoginResult(err, c)
-	result.User = u.Name
+	result.User = login.Name
 	pending.End(result)
 	if err == nil {
-		v.node.lastLogins.record(&u, remote, c.Protocol)
+		v.node.lastLogins.record(&login, remote, c.Protocol)
 	}
-	return u, err
+	return login, err
 }

@@ -153,7 +153,7 @@ func TestHashesAreRenewed(t *testing.T) {
 	}
 	c.Auth.Argon2Time = 2
 	n, _ := startQuiet(t, c)
-	if _, err := n.auth.Login(t.Context(), netip.Addr{}, "alice", password); err != nil {
+	if _, err := n.auth.Authenticate(t.Context(), netip.Addr{}, auth.Credentials{User: "alice", Password: password}); err != nil {
 		t.Fatal(err)
 	}
 	u, err := n.local.User(t.Context(), "alice")

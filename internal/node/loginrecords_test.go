@@ -9,7 +9,6 @@ import (
 	"sync/atomic"
 	"testing"
 	"testing/synctest"
-	"time"
 
 	"github.com/rs/zerolog"
 
@@ -56,7 +55,7 @@ func TestLastLoginsInBatches(t *testing.T) {
 		store := new(recordingUsers)
 		logins := newLastLogins(store, zerolog.Nop())
 		for i := range loginsAtOnce + 1 {
-			logins.record(&mailbox.User{Name: strconv.Itoa(i), Created: time.Now()}, netip.Addr{}, "imap")
+			logins.record(&auth.Login{Name: strconv.Itoa(i)}, netip.Addr{}, "imap")
 		}
 		logins.write()
 		if want := []int{loginsAtOnce, 1}; !slices.Equal(store.batches, want) {
@@ -74,11 +73,12 @@ func TestOutdatedPassthroughLogins(t *testing.T) {
 	s.must(err)
 	demoted, err := s.local.AddUser(ctx, mailbox.User{Name: "root", Password: "hash"}, nil)
 	s.must(err)
-	if s.passthroughLogins.outdated(ctx, &ada) || s.passthroughLogins.outdated(ctx, &mailbox.User{Name: "far"}) {
+	login := auth.NewLogin(ada, auth.ByPassword)
+	if s.passthroughLogins.outdated(ctx, &login) || s.passthroughLogins.outdated(ctx, &auth.Login{Name: "far", Method: auth.ByBackend}) {
 		t.Error("a valid login is outdated")
 	}
-	ada.Agent = &demoted
-	if !s.passthroughLogins.outdated(ctx, &ada) {
+	login.Agent = &auth.Agent{Name: demoted.Name, Account: demoted.Account}
+	if !s.passthroughLogins.outdated(ctx, &login) {
 		t.Error("a former administrator stays logged in")
 	}
 }

@@ -139,7 +139,7 @@ func TestMigrantOfSourceCanLogIn(t *testing.T) {
 	s.must(err)
 	s.must(r.step(migrationplan.Pause, time.Hour))
 	s.must(r.step(migrationplan.Switch, 0))
-	u, err := s.auth.Login(t.Context(), netip.Addr{}, migrant, "correct horse")
+	u, err := s.auth.Authenticate(t.Context(), netip.Addr{}, auth.Credentials{User: migrant, Password: "correct horse"})
 	if err != nil || u.Account != copied.Account {
 		t.Errorf("got the account %v and %v, want %v", u.Account, err, copied.Account)
 	}
@@ -152,7 +152,7 @@ func TestLeftStore(t *testing.T) {
 	s := runSite(t, migrationKeys)
 	s.addMigrant(user, alias)
 	login := auth.Credentials{User: alias, Password: "correct horse"}
-	_, err := s.auth.LoginAs(t.Context(), netip.Addr{}, login)
+	_, err := s.auth.Authenticate(t.Context(), netip.Addr{}, login)
 	s.must(err)
 
 	r := s.mustReserve(user, "far")
@@ -160,7 +160,7 @@ func TestLeftStore(t *testing.T) {
 	s.failsWithKind(s.lmtp.Deliver(t.Context(), alias, "", strings.NewReader("\r\n")), mailbox.Unavailable)
 	s.must(r.step(migrationplan.Switch, 0))
 	r.end()
-	_, err = s.auth.LoginAs(t.Context(), netip.Addr{}, login)
+	_, err = s.auth.Authenticate(t.Context(), netip.Addr{}, login)
 	s.fails(err, "connect to backend")
 	_, err = admin.Do(t.Context(), s.admin, admin.MoveToServer{User: user})
 	s.fails(err, "would lose all mail")

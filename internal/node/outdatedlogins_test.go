@@ -85,7 +85,7 @@ func TestRehashEndsNoSession(t *testing.T) {
 	costly, err := auth.NewHasher(auth.HashOptions{Memory: 1 << 10, Time: 9, Threads: 1})
 	s.must(err)
 	otherNode := auth.New(auth.Options{Users: s.local, Names: s.names, Hasher: costly, Renew: s.local.RenewPassword})
-	_, err = otherNode.Login(t.Context(), netip.Addr{}, ada, "secret")
+	_, err = otherNode.Authenticate(t.Context(), netip.Addr{}, auth.Credentials{User: ada, Password: "secret"})
 	s.must(err)
 	if otherNode.Stats().Renewed != 1 {
 		t.Fatal("the hash was not replaced")

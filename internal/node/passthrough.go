@@ -92,13 +92,11 @@ func (r *passthroughLogins) logIn(
 	}
 	recordedProtocol := string(service)
 	if service == passthrough.Submission {
-		recordedProtocol = auth.ProtocolSMTP // the same as in verifyOnly.LoginAs
+		recordedProtocol = auth.ProtocolSMTP // the same as in verifyOnly.Authenticate
 	}
-	r.node.lastLogins.record(&t.User, remote, recordedProtocol)
-	// The session depends on no other alias, since it has no rights on shared mailboxes.
-	t.User.Aliases = logincheck.UsedAliases(&t.User, r.node.names.Normalize, c.User, c.Identity)
+	r.node.lastLogins.record(&t.Login, remote, recordedProtocol)
 	// The event of a change may have come before the session existed.
-	if changesBefore != r.changes.Load() && r.outdated(ctx, &t.User) {
+	if changesBefore != r.changes.Load() && r.outdated(ctx, &t.Login) {
 		if t.Done != nil {
 			t.Done()
 		}
@@ -153,37 +151,28 @@ func (r *passthroughLogins) endOutdated(match func(*passthrough.Session) bool) (
 func (r *passthroughLogins) compareRights(account mailbox.AccountID) {
 	r.changes.Add(1)
 	canLose := func(s *passthrough.Session) bool {
-		return s.Account == account && !s.Login.OnUpstream() && (len(s.Login.Aliases) > 0 || s.Login.Agent != nil)
+		return s.Account == account && !s.Login.OnBackend && (len(s.Login.UsedAliases) > 0 || s.Login.Agent != nil)
 	}
 	for _, s := range r.node.passthrough.Sessions(canLose) {
 		// Without the password: its hash may have been renewed since the login.
-		if !r.valid(context.Background(), &s.Login, nil) {
+		if !r.valid(context.Background(), s.Login, nil) {
 			s.End(frontend.Changed)
 		}
 	}
 }
 
-// outdated compares a local or bridged user with the store. login.Password is the hash of the
-// password that was used, perhaps an app password or that of the administrator. A login that the
-// store cannot confirm counts as outdated.
-func (r *passthroughLogins) outdated(ctx context.Context, login *mailbox.User) bool {
-	verifiedByUpstream := login.OnUpstream() && !login.Bridged()
-	if verifiedByUpstream {
+// outdated compares the login of a local or bridged user with the store. A login that the store cannot
+// confirm counts as outdated.
+func (r *passthroughLogins) outdated(ctx context.Context, login *auth.Login) bool {
+	if login.Method == auth.ByBackend {
 		return false
 	}
-	return !r.valid(ctx, login, func(hash string) bool { return hash == login.Password })
+	return !r.valid(ctx, *login, func(hash string) bool { return hash == login.Hash })
 }
 
-// valid compares a login with the store. used is logincheck.Login.Used.
-func (r *passthroughLogins) valid(ctx context.Context, login *mailbox.User, used func(hash string) bool) bool {
-	check := logincheck.Login{ // without Admin, which gives these sessions no rights
-		Name:    login.Name,
-		Account: login.Account,
-		Aliases: login.Aliases,
-		Agent:   login.Agent,
-		Bridged: login.Bridged(),
-		Used:    used,
-	}
+// valid compares a login with the store.
+func (r *passthroughLogins) valid(ctx context.Context, login auth.Login, used logincheck.Used) bool {
+	login.Admin = false // the role gives these sessions no rights
 	u, err := r.node.local.User(ctx, login.Name)
-	return check.Compare(ctx, r.node.local, u, err) == logincheck.Valid
+	return logincheck.Compare(ctx, r.node.local, &login, used, u, err) == logincheck.Valid
 }

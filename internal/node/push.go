@@ -114,7 +114,7 @@ func (n *storeStage) localAccess(ctx context.Context, user string) error {
 	if mailbox.KindOf(err) == mailbox.NonExistent {
 		return nil // renamed or removed in the store; an event tells the devices
 	}
-	if err != nil || u.Password != "" {
+	if err != nil || !u.DefersToSources() {
 		return err
 	}
 	return n.sources.Access(ctx, u.Name)

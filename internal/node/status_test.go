@@ -14,6 +14,7 @@ import (
 
 	"github.com/starling-mail/starling/cluster"
 	"github.com/starling-mail/starling/internal/admin"
+	"github.com/starling-mail/starling/internal/auth"
 	"github.com/starling-mail/starling/internal/config"
 	"github.com/starling-mail/starling/internal/mailstore"
 	"github.com/starling-mail/starling/internal/status"
@@ -67,7 +68,7 @@ func TestUpstreamCommandsAgreeWithStatus(t *testing.T) {
 		t.Errorf("%+v, %v", list, err)
 	}
 
-	s.auth.Login(t.Context(), netip.MustParseAddr("192.0.2.1"), "Bob", "secret")
+	s.auth.Authenticate(t.Context(), netip.MustParseAddr("192.0.2.1"), auth.Credentials{User: "Bob", Password: "secret"})
 	p := slices.DeleteFunc(s.checkStatus().Problems, func(p status.Problem) bool { return p.Kind == status.NoIMAPListener })
 	if len(p) != 1 || !slices.Equal(p[0].Users, []string{"bob"}) {
 		t.Errorf("after a login: %+v", p)

@@ -11,6 +11,7 @@ import (
 
 	"github.com/starling-mail/starling/cluster"
 	"github.com/starling-mail/starling/internal/admin"
+	"github.com/starling-mail/starling/internal/auth"
 	"github.com/starling-mail/starling/internal/config"
 	"github.com/starling-mail/starling/internal/status"
 	"github.com/starling-mail/starling/internal/testsupport/testwait"
@@ -63,7 +64,7 @@ name = "staff"
 kind = "http"
 url = "http://127.0.0.1:1/"
 `))
-	if _, err := s.auth.Login(t.Context(), netip.MustParseAddr("192.0.2.1"), "ada", "x"); err == nil {
+	if _, err := s.auth.Authenticate(t.Context(), netip.MustParseAddr("192.0.2.1"), auth.Credentials{User: "ada", Password: "x"}); err == nil {
 		t.Fatal("the login has worked")
 	}
 	awaitProblem(t, s, "login_source_failing staff")
@@ -93,7 +94,7 @@ func TestGuessedNames(t *testing.T) {
 		if noted := len(s.clientFaults()) > 0; noted != (attempts == minRepeats) {
 			t.Errorf("after %d attempts: %+v", attempts, s.clientFaults())
 		}
-		s.auth.Login(t.Context(), netip.MustParseAddr("192.0.2.1"), "nobody", "x")
+		s.auth.Authenticate(t.Context(), netip.MustParseAddr("192.0.2.1"), auth.Credentials{User: "nobody", Password: "x"})
 	}
 }
 

@@ -16,7 +16,6 @@ import (
 	"github.com/starling-mail/starling/internal/config"
 	"github.com/starling-mail/starling/internal/proxy/director"
 	"github.com/starling-mail/starling/internal/proxy/upstream"
-	"github.com/starling-mail/starling/mailbox"
 )
 
 var client = netip.MustParseAddr("192.0.2.1")
@@ -90,6 +89,6 @@ func (p *testProxy) route(protocol, user, password string) (*Route, error) {
 }
 
 // logIn logs in by IMAP until the end of the test.
-func (p *testProxy) logIn(remote netip.Addr, user, password string) (mailbox.User, error) {
-	return p.auth.Login(context.Background(), remote, user, password)
+func (p *testProxy) logIn(remote netip.Addr, user, password string) (auth.Login, error) {
+	return p.auth.Authenticate(context.Background(), remote, auth.Credentials{User: user, Password: password})
 }

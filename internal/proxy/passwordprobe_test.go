@@ -11,6 +11,7 @@ import (
 
 	"github.com/starling-mail/starling/internal/auth"
 	"github.com/starling-mail/starling/internal/auth/passwordprobe"
+	"github.com/starling-mail/starling/mailbox"
 )
 
 // TestPasswordProbes: the server checks only bob's password.
@@ -51,7 +52,7 @@ func TestPasswordProbes(t *testing.T) {
 		} {
 			u, err := p.logIn(netip.MustParseAddr("203.0.113.7"), step.user, "secret")
 			if err == nil {
-				p.endLogin(u)
+				p.endLogin(mailbox.User{Account: u.Account, Credential: u.Credential})
 			}
 			mu.Lock()
 			if !errors.Is(err, step.want) || len(probes) != step.probes {
@@ -81,7 +82,7 @@ func TestLoginsAtTrustingServer(t *testing.T) {
 		"unknown agent":  {auth.Credentials{Identity: "bob", User: "eve", Password: "any"}, passwordprobe.ErrUnchecked},
 		"unknown master": {auth.Credentials{User: "bob@example.org*eve", Password: "any"}, passwordprobe.ErrUnchecked},
 	} {
-		_, err := p.auth.LoginAs(t.Context(), client, c.login)
+		_, err := p.auth.Authenticate(t.Context(), client, c.login)
 		if !errors.Is(err, c.want) {
 			t.Errorf("%s: %v, want %v", name, err, c.want)
 		}
@@ -107,7 +108,7 @@ func TestProbeOfUnlistedUser(t *testing.T) {
 		p := start(t, "address = '"+server+"'\ntls = 'none'", passwdFile(t, c.lookup))
 		u, err := p.logIn(client, c.user, "any")
 		if err == nil {
-			p.endLogin(u)
+			p.endLogin(mailbox.User{Account: u.Account, Credential: u.Credential})
 		}
 		if !errors.Is(err, c.want) {
 			t.Errorf("%+v: %v", c, err)

@@ -35,7 +35,7 @@ func (p *Proxy) PassThrough(
 	c auth.Credentials,
 	connect passthrough.ConnectFunc,
 ) (*passthrough.Target, error) {
-	var target *passthrough.Target // stays nil for a local user
+	var target *passthrough.Target // on a backend
 	verify := func(ctx context.Context, remote netip.Addr, name string, c auth.Credentials) (_ mailbox.User, err error) {
 		login := Login{Name: name, Remote: remote, Credentials: c}
 		target, err = p.connectUpstream(ctx, login, connect)
@@ -45,24 +45,23 @@ func (p *Proxy) PassThrough(
 		if err != nil {
 			return mailbox.User{}, err
 		}
-		return target.User, nil
+		return mailbox.User{Name: target.Login.Name, Account: target.Login.Account}, nil
 	}
-	user, err := a.LoginThrough(ctx, remote, c, verify)
+	login, err := a.AuthenticateWith(ctx, remote, c, verify)
 	if err != nil {
 		return nil, err
 	}
-	if target == nil {
-		return p.connectLocal(ctx, user, c, connect)
+	if !login.OnBackend {
+		return p.connectLocal(ctx, login, c, connect)
 	}
-	target.User.Password = user.Password // the session ends with the app password of a bridged user
-	target.User.AppPassword = user.AppPassword
+	target.Login = login // it has the app password of a bridged user
 	return target, nil
 }
 
 // connectLocal logs in for a local user, whose credentials package auth has verified.
 func (p *Proxy) connectLocal(
 	ctx context.Context,
-	user mailbox.User,
+	login auth.Login,
 	c auth.Credentials,
 	connect passthrough.ConnectFunc,
 ) (*passthrough.Target, error) {
@@ -74,7 +73,7 @@ func (p *Proxy) connectLocal(
 	if c.Mechanism != "" {
 		credentials = token(c.User, c)
 	}
-	t.User = user
+	t.Login = login
 	t.Mechanism, t.Initial, _ = credentials.SASL() // cannot fail: they are in SASL form already
 	if err := connect(ctx, t); err != nil {
 		return nil, err
@@ -104,7 +103,7 @@ func (p *Proxy) connectRoute(ctx context.Context, r *Route, l Login, connect pas
 	if err != nil {
 		return nil, unavailable(err)
 	}
-	t.User = r.user()
+	t.Login = auth.NewLogin(r.user(), auth.ByBackend)
 	t.Upstream = r.Upstream.Name
 	renamedByLookup := r.found.User != ""
 	if renamedByLookup {

@@ -188,6 +188,6 @@ type noStore struct {
 
 func (noStore) Mechanisms() []string { return auth.Mechanisms() }
 
-func (noStore) LoginAs(context.Context, netip.Addr, auth.Credentials) (mailbox.User, error) {
-	return mailbox.User{}, &mailbox.Error{Kind: mailbox.Unavailable, Op: "find user"}
+func (noStore) Authenticate(context.Context, netip.Addr, auth.Credentials) (auth.Login, error) {
+	return auth.Login{}, &mailbox.Error{Kind: mailbox.Unavailable, Op: "find user"}
 }

@@ -152,7 +152,7 @@ func newSiteOn(t *testing.T, store mailstore.Store, change func(*Options)) *site
 		Admin:      service,
 		Mail:       service,
 		Hasher:     hasher,
-		Login:      auth.New(auth.Options{Users: s.store, Names: names, Hasher: hasher, Cache: auth.CacheOptions{Life: -1}, Throttle: auth.ThrottleOptions{Disabled: true}}).Login,
+		Login:      loginBy(auth.New(auth.Options{Users: s.store, Names: names, Hasher: hasher, Throttle: auth.ThrottleOptions{Disabled: true}})),
 		Nodes:      func(context.Context) ([]Node, []string, error) { return exampleNodes(), []string{"n3"}, nil },
 		AdminsFrom: []netip.Prefix{netip.MustParsePrefix("192.168.0.0/16")},
 		Proxies:    []netip.Prefix{netip.MustParsePrefix("127.0.0.1/32")},
@@ -243,3 +243,10 @@ func (*clients) Unlock(context.Context, admin.Selection) (admin.Unlocked, error)
 func (*clients) EndConsoleLogins(context.Context, string) error                  { return nil }
 func (*clients) CheckMailboxes(context.Context, string) error                    { return nil }
 func (*clients) Rebalance(context.Context, int, func(admin.RebalanceStep)) error { return nil }
+
+// loginBy returns a value for Options.Login.
+func loginBy(a *auth.Authenticator) func(context.Context, netip.Addr, string, string) (auth.Login, error) {
+	return func(ctx context.Context, remote netip.Addr, user, password string) (auth.Login, error) {
+		return a.Authenticate(ctx, remote, auth.Credentials{User: user, Password: password, Uncached: true})
+	}
+}

@@ -5,7 +5,6 @@ import (
 	"errors"
 	"net/http"
 	"net/url"
-	"slices"
 	"strings"
 
 	"github.com/starling-mail/starling/internal/auth"
@@ -109,9 +108,9 @@ func (s *Server) logIn(w http.ResponseWriter, r *http.Request) {
 	if old, found, err := s.logins.find(r.Context(), cookieOf(r, c, loginCookie), false); found && err == nil {
 		_ = s.logins.end(r.Context(), old) // a browser has only one login; the old one will expire
 	}
-	n := s.logins.add(r.Context(), u, s.enteredName(u, form.User))
+	n := s.logins.add(r.Context(), u.stored, enteredName(u.login), u.login.Source)
 	setCookie(w, c, loginCookie, n.secret)
-	s.o.Log.Info().Str("remote", c.address.String()).Str("user", u.Name).Msg("console login")
+	s.o.Log.Info().Str("remote", c.address.String()).Str("user", u.stored.Name).Msg("console login")
 	path := "/" + strings.TrimLeft(form.Path, `/\`) // never another server
 	if sent, err := url.ParseQuery(form.Sent); err == nil && form.Sent != "" {
 		v := s.newRequest(w, r, c, n)
@@ -124,12 +123,11 @@ func (s *Server) logIn(w http.ResponseWriter, r *http.Request) {
 }
 
 // enteredName returns the alias that the user has entered, or else the user's name.
-func (s *Server) enteredName(u mailbox.User, entered string) string {
-	name, err := s.o.Admin.Names.Normalize(entered)
-	if err == nil && slices.Contains(u.Aliases, name) {
-		return name
+func enteredName(l auth.Login) string {
+	if len(l.UsedAliases) > 0 {
+		return l.UsedAliases[0]
 	}
-	return u.Name
+	return l.Name
 }
 
 // findLogin returns the login of a request. It ends a login that Options.Revoked rejects.
@@ -156,25 +154,29 @@ var (
 	errChanged     = errors.New("the password was changed at this moment")
 )
 
-// verify checks the user's own password, and returns the user as stored, with the Source of the login.
-func (s *Server) verify(r *http.Request, c client, name, password string) (mailbox.User, error) {
+// A verifiedUser is a user who has entered the right password.
+type verifiedUser struct {
+	stored mailbox.User
+	login  auth.Login
+}
+
+// verify checks the user's own password.
+func (s *Server) verify(r *http.Request, c client, name, password string) (verifiedUser, error) {
 	verified, err := s.o.Login(r.Context(), c.address, name, password)
 	if err != nil {
-		return mailbox.User{}, err
+		return verifiedUser{}, err
 	}
 	u, err := s.logins.users.User(r.Context(), verified.Name)
 	switch {
 	case err != nil:
-		return mailbox.User{}, err
 	case verified.Agent != nil:
-		return mailbox.User{}, errAgent
-	case slices.ContainsFunc(u.AppPasswords, func(p mailbox.AppPassword) bool { return p.Hash == verified.Password }):
-		return mailbox.User{}, errAppPassword
-	case u.Account != verified.Account || u.Password != verified.Password: // this password was not verified
-		return mailbox.User{}, errChanged
+		err = errAgent
+	case verified.Method == auth.ByAppPassword:
+		err = errAppPassword
+	case u.Account != verified.Account || !s.logins.samePassword(r.Context(), u, verified.Hash):
+		err = errChanged
 	}
-	u.Source = verified.Source
-	return u, nil
+	return verifiedUser{stored: u, login: verified}, err
 }
 
 // findUser finds a user by a name as people write it.

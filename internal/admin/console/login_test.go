@@ -50,7 +50,7 @@ func TestRefusedLogins(t *testing.T) {
 		&mailbox.Error{Kind: mailbox.Unavailable, Op: "log in", Text: "secret-42"}: "The password cannot be checked at the moment.",
 	} {
 		s := newSite(t, func(o *Options) {
-			o.Login = func(context.Context, netip.Addr, string, string) (mailbox.User, error) { return mailbox.User{}, err }
+			o.Login = func(context.Context, netip.Addr, string, string) (auth.Login, error) { return auth.Login{}, err }
 		})
 		newBrowser(t, s).logIn(ada, adaPassword).sees(want).misses("secret-42")
 	}
@@ -227,7 +227,7 @@ func TestLoginTimes(t *testing.T) {
 			if err != nil {
 				t.Fatal(err)
 			}
-			return l.add(t.Context(), u, u.Name).secret
+			return l.add(t.Context(), u, u.Name, mailbox.SourceLogin{}).secret
 		}
 		holds := func(secret string, use, want bool) {
 			t.Helper()

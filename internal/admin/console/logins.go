@@ -14,6 +14,7 @@ import (
 
 	"github.com/rs/zerolog"
 
+	"github.com/starling-mail/starling/internal/auth"
 	"github.com/starling-mail/starling/mailbox"
 )
 
@@ -35,7 +36,7 @@ func (n login) derive(purpose string) string {
 func (n login) token() string { return n.derive("form") }
 
 // key identifies the login in the store. It depends on the password, so that a new password ends the
-// login.
+// login. After a rehash, find replaces it.
 func (n login) key() string { return n.derive("login " + n.user.Password) }
 
 // sealSource returns the value to store for a digest of the password in a login source.
@@ -45,6 +46,7 @@ func (n login) sealSource(digest string) string { return n.derive("source " + di
 // a restart.
 type logins struct {
 	users         userStore
+	hasher        *auth.Hasher
 	idle, longest time.Duration
 	perUser       int
 	log           zerolog.Logger
@@ -92,15 +94,16 @@ func without(unwanted func(mailbox.ConsoleLogin) bool) loginChange {
 	}
 }
 
-// add stores a login of a user, who has entered this name or alias.
-func (l *logins) add(ctx context.Context, u mailbox.User, name string) login {
+// add stores a login of a user, who has entered this name or alias. source is zero unless a login
+// source has verified the password.
+func (l *logins) add(ctx context.Context, u mailbox.User, name string, source mailbox.SourceLogin) login {
 	n := login{secret: base64.RawURLEncoding.EncodeToString([]byte(name)) + "." + rand.Text(), user: u}
-	if u.Source != nil {
-		n.source = *u.Source
-		n.source.Password = n.sealSource(u.Source.Password)
+	if source.Source != "" {
+		n.source = source
+		n.source.Password = n.sealSource(source.Password)
 	}
 	now := time.Now().UTC()
-	added := mailbox.ConsoleLogin{Key: n.key(), Began: now, Used: now, Source: n.source}
+	added := mailbox.ConsoleLogin{Key: n.key(), EncryptedHash: n.encryptHash(), Began: now, Used: now, Source: n.source}
 	add := func(list []mailbox.ConsoleLogin) []mailbox.ConsoleLogin {
 		list = without(l.expired)(list)
 		slices.SortFunc(list, func(a, b mailbox.ConsoleLogin) int { return a.Used.Compare(b.Used) })
@@ -150,35 +153,49 @@ func (l *logins) find(ctx context.Context, secret string, prolong bool) (n login
 	l.mu.Lock()
 	list := slices.Concat(u.ConsoleLogins, l.unsaved[u.Account])
 	l.mu.Unlock()
-	key := n.key()
-	i := slices.IndexFunc(list, func(c mailbox.ConsoleLogin) bool { return c.Key == key })
+	i := slices.IndexFunc(list, n.owns)
 	if i < 0 || !u.MayLogIn() || l.expired(list[i]) {
 		return login{}, false, nil
 	}
-	n.source = list[i].Source
-	if prolong && time.Since(list[i].Used) >= l.idle/30 { // not at each request, because it is a write
-		// After an error, the login ends too early, and the user can log in again.
-		_ = l.change(ctx, u, func(list []mailbox.ConsoleLogin) []mailbox.ConsoleLogin {
-			list = slices.Clone(list)
-			for i := range list {
-				if list[i].Key == key {
-					list[i].Used = time.Now().UTC()
-				}
-			}
-			return list
-		})
+	record := list[i]
+	hasNewHash := record.Key != n.key()
+	if hasNewHash && !l.wasRehashed(ctx, n, record) {
+		return login{}, false, nil
+	}
+	n.source = record.Source
+	prolong = prolong && time.Since(record.Used) >= l.idle/30 // not at each request, because it is a write
+	if prolong || hasNewHash {
+		_ = l.refresh(ctx, n, prolong) // after an error, the login may end too early
 	}
 	return n, true, nil
 }
 
+// refresh makes the record of a login refer to the user's present hash. If prolong is set, the login's
+// idle time begins again.
+func (l *logins) refresh(ctx context.Context, n login, prolong bool) error {
+	return l.change(ctx, n.user, func(list []mailbox.ConsoleLogin) []mailbox.ConsoleLogin {
+		i := slices.IndexFunc(list, n.owns)
+		if i < 0 {
+			return list
+		}
+		list = slices.Clone(list)
+		list[i].Key = n.key()
+		list[i].EncryptedHash = n.encryptHash()
+		if prolong {
+			list[i].Used = time.Now().UTC()
+		}
+		return list
+	})
+}
+
 // end ends a login on all nodes.
 func (l *logins) end(ctx context.Context, n login) error {
-	return l.change(ctx, n.user, without(func(c mailbox.ConsoleLogin) bool { return c.Key == n.key() }))
+	return l.change(ctx, n.user, without(n.owns))
 }
 
 // endOthers ends all other logins of the same user.
 func (l *logins) endOthers(ctx context.Context, n login) error {
-	return l.change(ctx, n.user, without(func(c mailbox.ConsoleLogin) bool { return c.Key != n.key() }))
+	return l.change(ctx, n.user, without(func(c mailbox.ConsoleLogin) bool { return !n.owns(c) }))
 }
 
 // forget ends the logins of a user that only this node knows.

@@ -28,10 +28,10 @@ type Options struct {
 	Operator *mailbox.User
 	// Mail finds messages of a user.
 	Mail admin.MailWorks
-	// Login verifies a name and a password as auth.Authenticator.LoginUncached does. The address is
-	// the client's.
-	Login func(ctx context.Context, remote netip.Addr, user, password string) (mailbox.User, error)
-	// Hasher tells whether a generated password is still valid.
+	// Login verifies a name and a password as auth.Authenticator.Authenticate does, with
+	// Credentials.Uncached. The address is the client's.
+	Login func(ctx context.Context, remote netip.Addr, user, password string) (auth.Login, error)
+	// Hasher tells whether a generated password is still valid, and recognizes a rehash.
 	Hasher *auth.Hasher
 	// Revoked, if set, is called for each request of a user. It reports whether something outside of
 	// the store has made the login invalid. source is zero unless a login source has verified the
@@ -94,6 +94,7 @@ func New(o Options) (*Server, error) {
 	s := &Server{o: o, pages: pages}
 	s.logins = &logins{
 		users:   o.Admin.Store,
+		hasher:  o.Hasher,
 		idle:    o.IdleTimeout,
 		longest: o.MaxLogin,
 		perUser: o.MaxLogins,

@@ -216,7 +216,7 @@ func WritePasswdFile(w io.Writer, users []auth.ListedUser) error {
 		if u.Quota != nil {
 			extra = append(extra, "userdb_quota_rule="+formatRule(*u.Quota))
 		}
-		hash, locked := strings.CutPrefix(u.Secret.Hash, mailbox.LockMark)
+		hash, locked := mailbox.CutLock(u.Secret.Hash)
 		if locked || u.Disabled != nil && *u.Disabled {
 			extra = append(extra, "nologin")
 		}

@@ -4,9 +4,9 @@ import (
 	"context"
 	"errors"
 	"slices"
-	"strings"
 	"testing"
 
+	"github.com/starling-mail/starling/internal/auth"
 	"github.com/starling-mail/starling/mailbox"
 )
 
@@ -23,8 +23,8 @@ func TestCompare(t *testing.T) {
 	used := func(hash string) bool { return hash == "hash" }
 	ada := mailbox.User{Name: "ada", Account: mailbox.AccountID{1}, Password: "hash", Aliases: []string{"used", "other"}}
 	root := mailbox.User{Name: "root", Account: mailbox.AccountID{2}, Password: "hash", Aliases: ada.Aliases, Admin: true}
-	own := Login{Name: "root", Account: root.Account, Aliases: []string{"used"}, Admin: true, Used: used}
-	forAda := Login{Name: "ada", Account: ada.Account, Agent: &root, Used: used}
+	own := &auth.Login{Name: "root", Account: root.Account, UsedAliases: []string{"used"}, Admin: true}
+	forAda := &auth.Login{Name: "ada", Account: ada.Account, Agent: &auth.Agent{Name: root.Name, Account: root.Account}}
 	for name, c := range map[string]struct {
 		change           func(*oneUser)
 		own, user, agent Verdict
@@ -46,32 +46,12 @@ func TestCompare(t *testing.T) {
 		c.change(&newRoot)
 		c.change(&newAda)
 		got := []Verdict{
-			own.Compare(t.Context(), nil, newRoot.user, newRoot.err),
-			forAda.Compare(t.Context(), oneUser{user: root}, newAda.user, newAda.err),
-			forAda.Compare(t.Context(), newRoot, ada, nil),
+			Compare(t.Context(), nil, own, used, newRoot.user, newRoot.err),
+			Compare(t.Context(), oneUser{user: root}, forAda, used, newAda.user, newAda.err),
+			Compare(t.Context(), newRoot, forAda, used, ada, nil),
 		}
 		if want := []Verdict{c.own, c.user, c.agent}; !slices.Equal(got, want) {
 			t.Errorf("%s: got %v, want %v", name, got, want)
-		}
-	}
-}
-
-func TestUsedAliases(t *testing.T) {
-	lower := func(name string) (string, error) { return strings.ToLower(name), nil }
-	for _, c := range []struct {
-		user, identity string
-		agent          *mailbox.User
-		want           string
-	}{
-		{"ada", "", nil, ""},
-		{"Info", "", nil, "info"},
-		{"ada", "info", nil, "info"},
-		{"info*root", "", new(mailbox.User), "info"},
-		{"root", "info", new(mailbox.User), "info"},
-	} {
-		u := mailbox.User{Name: "ada", Aliases: []string{"info", "sales"}, Agent: c.agent}
-		if got := UsedAliases(&u, lower, c.user, c.identity); strings.Join(got, " ") != c.want {
-			t.Errorf("%+v: got %q", c, got)
 		}
 	}
 }

@@ -41,7 +41,7 @@ type fakeAuth struct {
 
 func (*fakeAuth) Mechanisms() []string { return auth.Mechanisms() }
 
-func (f *fakeAuth) LoginAs(ctx context.Context, remote netip.Addr, c auth.Credentials) (mailbox.User, error) {
+func (f *fakeAuth) Authenticate(ctx context.Context, remote netip.Addr, c auth.Credentials) (auth.Login, error) {
 	f.mu.Lock()
 	f.remotes = append(f.remotes, remote)
 	f.mu.Unlock()
@@ -49,16 +49,16 @@ func (f *fakeAuth) LoginAs(ctx context.Context, remote netip.Addr, c auth.Creden
 		select {
 		case <-f.block:
 		case <-ctx.Done():
-			return mailbox.User{}, errStore
+			return auth.Login{}, errStore
 		}
 	}
 	if err := f.errs[c.User]; err != nil {
-		return mailbox.User{}, err
+		return auth.Login{}, err
 	}
 	if c.Password != secret {
-		return mailbox.User{}, auth.ErrCredentials
+		return auth.Login{}, auth.ErrCredentials
 	}
-	return mailbox.User{Name: c.User + "@example.org"}, nil
+	return auth.Login{Name: c.User + "@example.org"}, nil
 }
 
 // A testServer listens on a Unix socket.

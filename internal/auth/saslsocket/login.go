@@ -19,8 +19,8 @@ type login struct {
 
 	// Set by verify.
 	shown   string // name that the client has sent
-	authcid string // the name that logged in to act for user (RFC 4616 §2), or empty
-	user    mailbox.User
+	authcid string // the name that logged in to act for another user (RFC 4616 §2), or empty
+	result  auth.Login
 	err     error
 
 	// Guarded by the mutex of logins.
@@ -50,9 +50,9 @@ func (c *conn) verify(l *login, shown auth.Credentials) error {
 	if shown.Identity != "" && shown.Identity != shown.User {
 		l.authcid = shown.User
 	}
-	l.user, l.err = c.srv.o.Auth.LoginAs(c.ctx, l.remote, shown)
-	if l.user.Agent != nil {
-		l.authcid = l.user.Agent.Name
+	l.result, l.err = c.srv.o.Auth.Authenticate(c.ctx, l.remote, shown)
+	if l.result.Agent != nil {
+		l.authcid = l.result.Agent.Name
 	}
 	return l.err
 }
@@ -70,13 +70,13 @@ func (c *conn) exchange(l *login) auth.Exchange {
 func (c *conn) log(l *login) {
 	line := c.srv.o.Log.Info().
 		Stringer("remote", l.remote).
-		Str("user", l.user.Name).
+		Str("user", l.result.Name).
 		Str("service", l.service[:min(len(l.service), 64)]).
 		Str("mechanism", l.mechanism)
 	if l.authcid != "" {
 		line = line.Str("authcid", l.authcid)
 	}
-	if name := l.user.AppPasswordName(); name != "" {
+	if name := l.result.AppPasswordName(); name != "" {
 		line = line.Str("app_password", name)
 	}
 	line.Msg("login verified")
@@ -107,7 +107,7 @@ func (c *conn) check(l *login, cmd command) {
 	switch {
 	case err == nil:
 		c.log(l)
-		c.answers <- fmt.Sprintf("OK\t%d\tuser=%s\n", l.id, escape.Replace(l.user.Name))
+		c.answers <- fmt.Sprintf("OK\t%d\tuser=%s\n", l.id, escape.Replace(l.result.Name))
 	case answer.parameters == temporary && alone:
 		// Postfix and Exim ignore "temp". They would report a wrong password, and mail programs
 		// would ask for a new one. But after the loss of this connection, Postfix and Exim report a

@@ -12,7 +12,6 @@ import (
 	"github.com/starling-mail/starling/internal/auth"
 	"github.com/starling-mail/starling/internal/frontend"
 	"github.com/starling-mail/starling/internal/telemetry/loglimit"
-	"github.com/starling-mail/starling/mailbox"
 )
 
 // An Authenticator checks credentials; *auth.Authenticator is one. It delays and logs failed logins
@@ -21,7 +20,7 @@ type Authenticator interface {
 	auth.KeyStore
 	// Mechanisms returns the SASL mechanisms to offer; auth.NewSASLServer must know them.
 	Mechanisms() []string
-	LoginAs(ctx context.Context, remote netip.Addr, c auth.Credentials) (mailbox.User, error)
+	Authenticate(ctx context.Context, remote netip.Addr, c auth.Credentials) (auth.Login, error)
 }
 
 // Options configure a Server. All must be set.

@@ -134,7 +134,7 @@ func TestNoPassword(t *testing.T) {
 			continue
 		}
 		limited := strings.Contains(query, "allow_nets")
-		revoked := s.Revoked(t.Context(), *u.Source, ada, netip.MustParseAddr("198.51.100.1"), func(string) bool { return true })
+		revoked := s.Revoked(t.Context(), u.VerifiedBy, ada, netip.MustParseAddr("198.51.100.1"), func(string) bool { return true })
 		if (u.From != nil) != limited || revoked != limited {
 			t.Errorf("%+v: valid from %v, revoked at another address: %v", c, u.From, revoked)
 		}

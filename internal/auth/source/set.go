@@ -113,7 +113,7 @@ func (s *Set) Stats() []auth.SourceStats {
 }
 
 // Verify implements auth.Sources. It creates the account of a new user.
-func (s *Set) Verify(ctx context.Context, remote netip.Addr, name, password string) (mailbox.User, error) {
+func (s *Set) Verify(ctx context.Context, remote netip.Addr, name, password string) (auth.SourceUser, error) {
 	return s.For(auth.Credentials{}).Verify(ctx, remote, name, password)
 }
 
@@ -133,7 +133,7 @@ type setFor struct {
 	login Login // without a user
 }
 
-func (s setFor) Verify(ctx context.Context, remote netip.Addr, name, password string) (mailbox.User, error) {
+func (s setFor) Verify(ctx context.Context, remote netip.Addr, name, password string) (auth.SourceUser, error) {
 	l := s.login
 	l.User = name
 	l.Password = password
@@ -144,22 +144,22 @@ func (s setFor) Verify(ctx context.Context, remote netip.Addr, name, password st
 		ctx := context.WithoutCancel(ctx)
 		known, e, err := s.find(ctx, l, nil)
 		if err != nil {
-			return mailbox.User{}, err
+			return auth.SourceUser{}, err
 		}
 		u, err := s.ownAccount(ctx, name, known, e)
 		if err != nil {
-			return mailbox.User{}, err
+			return auth.SourceUser{}, err
 		}
-		u.Source = &mailbox.SourceLogin{Source: e.source, User: name, Password: e.password}
-		return u, nil
+		by := mailbox.SourceLogin{Source: e.source, User: name, Password: e.password}
+		return auth.SourceUser{User: u, VerifiedBy: by}, nil
 	})
-	return u.(mailbox.User), err
+	return u.(auth.SourceUser), err
 }
 
 func (s setFor) User(ctx context.Context, name string) (mailbox.User, error) {
 	u, err := s.o.Accounts.User(ctx, name)
 	exists := mailbox.KindOf(err) != mailbox.NonExistent
-	if exists && (err != nil || u.Password != "") {
+	if exists && (err != nil || !u.DefersToSources()) {
 		return u, err
 	}
 	var answers answerTally

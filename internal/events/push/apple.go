@@ -19,17 +19,17 @@ import (
 const registrationLife = 30 * 24 * time.Hour
 
 // Seal implements imapserver.ApplePush. It returns the fingerprint of the login's password.
-func (s *Service) Seal(u *mailbox.User, shown auth.Credentials) uint64 {
+func (s *Service) Seal(l *auth.Login, shown auth.Credentials) uint64 {
 	actsForOther := shown.Identity != "" && shown.Identity != shown.User
 	switch {
-	case u.Agent != nil:
+	case l.Agent != nil:
 		return 0
-	case u.OnUpstream() && (actsForOther || !s.o.CanWatch(u.Name)):
+	case l.OnBackend && (actsForOther || !s.o.CanWatch(l.Name)):
 		return 0
-	case (u.Password == "" || u.Bridged()) && shown.Password != "":
-		return s.externalFingerprint(u.Name, shown.Password)
+	case (l.Method == auth.BySource || l.OnBackend) && shown.Password != "":
+		return s.externalFingerprint(l.Name, shown.Password)
 	}
-	return fingerprint(u.Password)
+	return fingerprint(l.Hash)
 }
 
 // externalFingerprint returns the fingerprint of a password that a backend or a source verifies.

@@ -5,7 +5,6 @@ import (
 	"crypto/sha256"
 	"encoding/binary"
 	"slices"
-	"strings"
 	"time"
 
 	"github.com/starling-mail/starling/mailbox"
@@ -62,8 +61,9 @@ const (
 
 // fingerprint returns the fingerprint of a password in the store. Locking the user does not change
 // it.
-func fingerprint(hash string) uint64 {
-	sum := sha256.Sum256([]byte(strings.TrimPrefix(hash, mailbox.LockMark)))
+func fingerprint(password string) uint64 {
+	hash, _ := mailbox.CutLock(password)
+	sum := sha256.Sum256([]byte(hash))
 	return binary.BigEndian.Uint64(sum[:])&^externalBit | nonZeroBit
 }
 

@@ -58,7 +58,7 @@ func TestBadDevices(t *testing.T) {
 			}
 		}
 		w.hasDevices(0)
-		if w.Seal(&mailbox.User{Created: time.Now(), Agent: &w.user}, auth.Credentials{}) != 0 {
+		if w.Seal(&auth.Login{Agent: &auth.Agent{Name: "root"}}, auth.Credentials{}) != 0 {
 			w.Error("an administrator can register a device for another user")
 		}
 		w.register(deviceToken)
@@ -80,7 +80,7 @@ func TestBadDevices(t *testing.T) {
 func TestForeignPassword(t *testing.T) {
 	inWorld(t, func(w *world) {
 		for i, password := range []string{"old", "other"} {
-			seal := w.Seal(&mailbox.User{Name: "ada", Created: time.Now()}, auth.Credentials{Password: password})
+			seal := w.Seal(&auth.Login{Name: "ada", Method: auth.BySource}, auth.Credentials{Password: password})
 			_, err := w.Register(w.Context(), "ada", seal, imapwire.ApplePush{AccountID: accountID, Token: strings.Repeat(fmt.Sprint(i+1), 64), Subtopic: "com.apple.mobilemail"}, imapwire.Spelling{})
 			w.must(err)
 		}

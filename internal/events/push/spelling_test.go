@@ -8,7 +8,6 @@ import (
 	"testing"
 	"time"
 
-	"github.com/starling-mail/starling/internal/auth"
 	"github.com/starling-mail/starling/internal/format/imapwire"
 	"github.com/starling-mail/starling/mailbox"
 )
@@ -16,7 +15,7 @@ import (
 func (w *world) registerFolder(token, folder string, spelling imapwire.Spelling) {
 	w.Helper()
 	a := imapwire.ApplePush{AccountID: accountID, Token: token, Subtopic: "com.apple.mobilemail", Mailboxes: []string{folder}}
-	_, err := w.Register(w.Context(), "ada", w.Seal(&w.user, auth.Credentials{}), a, spelling)
+	_, err := w.Register(w.Context(), "ada", w.seal(), a, spelling)
 	w.must(err)
 }
 

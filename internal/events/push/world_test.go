@@ -144,7 +144,7 @@ func (w *world) ntfy(topic, shows string) Device {
 
 func (w *world) register(token string, more ...string) {
 	w.Helper()
-	_, err := w.Register(w.Context(), "ada", w.Seal(&w.user, auth.Credentials{}),
+	_, err := w.Register(w.Context(), "ada", w.seal(),
 		imapwire.ApplePush{AccountID: accountID, Token: token, Subtopic: "com.apple.mobilemail", Mailboxes: append(more, "INBOX")}, imapwire.Spelling{})
 	w.must(err)
 }
@@ -219,4 +219,13 @@ func (w *world) change(c mailbox.UserChange) {
 	w.must(w.store.UpdateUser(w.Context(), was, c))
 	c.Apply(&w.user)
 	w.must(w.Handle(w.Context(), w.reader(), w.user.Account, c.Events(was, &w.user)))
+}
+
+// seal returns the fingerprint of a login of the world's user.
+func (w *world) seal() uint64 {
+	method := auth.ByPassword
+	if w.user.OnUpstream() {
+		method = auth.ByBackend
+	}
+	return w.Seal(new(auth.NewLogin(w.user, method)), auth.Credentials{})
 }

@@ -269,7 +269,7 @@ func (c *Coordinator) prepareLocalUser(ctx context.Context, name string, dryRun 
 		return err
 	case !u.MayLogIn():
 		return errors.New("the user is disabled or locked in the built-in store")
-	case u.Password != "":
+	case u.HasPassword():
 		return nil
 	case !c.sourceHasPassword(ctx, name):
 		return errors.New(`the user could not log in to the built-in store: import the password's hash with "imapd user import", ` +

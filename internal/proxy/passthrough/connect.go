@@ -15,12 +15,11 @@ import (
 	"github.com/starling-mail/starling/internal/network/clientconn"
 	"github.com/starling-mail/starling/internal/network/fence"
 	"github.com/starling-mail/starling/internal/telemetry/tracing"
-	"github.com/starling-mail/starling/mailbox"
 )
 
 // A Target is the server of one user, and the login there.
 type Target struct {
-	User     mailbox.User
+	Login    auth.Login
 	Upstream string // the name of the user's backend; empty for a local user
 	Name     string // the user's name on the server, if a lookup has named another one
 	Address  string // host:port; with Dial, any name of the server

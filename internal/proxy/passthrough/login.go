@@ -46,15 +46,15 @@ func (c *client) logIn(mechanism string, credentials auth.Credentials) (response
 		l.fail(err)
 		return response{}, err
 	}
-	admitted := c.srv.frontend.Login(c, t.User.Account)
+	admitted := c.srv.frontend.Login(c, t.Login.Account)
 	if !admitted {
 		pending.End(frontend.UserFullResult())
 		l.fail(frontend.UserFull)
-		c.noteLoginLimit(t.User.Name, frontend.UserFull)
+		c.noteLoginLimit(t.Login.Name, frontend.UserFull)
 		t.done()
 		return response{}, frontend.UserFull
 	}
-	pending.End(clientstage.Result{User: t.User.Name})
+	pending.End(clientstage.Result{User: t.Login.Name})
 	c.conn.SetWriteTimeout(c.srv.o.ReaderTimeout)
 	l.succeed(t, mechanism)
 	return l.response, nil
@@ -110,7 +110,7 @@ func (l *login) succeed(t *Target, mechanism string) {
 	if session.Agent != "" {
 		line = line.Str("authcid", session.Agent)
 	}
-	if name := t.User.AppPasswordName(); name != "" {
+	if name := t.Login.AppPasswordName(); name != "" {
 		line = line.Str("app_password", name)
 	}
 	line.Msg("login")

@@ -142,7 +142,7 @@ func start(t *testing.T, service Service, f *fake, changes ...func(*Options)) (*
 			if c.Token != "" {
 				to.Mechanism, to.Initial = "XOAUTH2", []byte("token")
 			}
-			to.User, to.Done = mailbox.User{Name: c.User}, rt.done.Done
+			to.Login, to.Done = auth.Login{Name: c.User}, rt.done.Done
 			if err := connect(ctx, to); err != nil {
 				return nil, err
 			}

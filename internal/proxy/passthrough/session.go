@@ -13,6 +13,7 @@ import (
 	"sync/atomic"
 	"time"
 
+	"github.com/starling-mail/starling/internal/auth"
 	"github.com/starling-mail/starling/internal/frontend"
 	"github.com/starling-mail/starling/internal/frontend/ending"
 	"github.com/starling-mail/starling/internal/telemetry/clientstage"
@@ -25,10 +26,10 @@ type Session struct {
 	Service Service
 	Account mailbox.AccountID
 	User    string
-	Agent   string       // the administrator who has logged in for the user
-	Login   mailbox.User // as it was at the login
-	Address netip.Addr   // of the client
-	TLS     string       // such as "TLS 1.3"; empty without TLS
+	Agent   string // the administrator who has logged in for the user
+	Login   auth.Login
+	Address netip.Addr // of the client
+	TLS     string     // such as "TLS 1.3"; empty without TLS
 	Since   time.Time
 	// Upstream and Server are Target.Upstream and Target.Address.
 	Upstream, Server string
@@ -41,20 +42,19 @@ type Session struct {
 }
 
 func (c *client) newSession(t *Target) *Session {
-	user := &t.User
 	s := &Session{
 		Service:  c.o.Service,
-		Account:  user.Account,
-		User:     user.Name,
-		Login:    *user,
+		Account:  t.Login.Account,
+		User:     t.Login.Name,
+		Login:    t.Login,
 		Address:  c.remote,
 		Since:    time.Now(),
 		Upstream: t.Upstream,
 		Server:   t.Address,
 		client:   c,
 	}
-	if user.Agent != nil {
-		s.Agent = user.Agent.Name
+	if t.Login.Agent != nil {
+		s.Agent = t.Login.Agent.Name
 	}
 	if version, _ := c.conn.Secure(); version != 0 {
 		s.TLS = tls.VersionName(version)

@@ -208,7 +208,7 @@ func (p submission) loginByXClient(ctx context.Context, s *server, c *client) (r
 			return response{}, fmt.Errorf("%w: %w", ErrVerification, err)
 		}
 	}
-	r, err := p.describeClient(s, c, cmp.Or(s.Name, s.User.Name))
+	r, err := p.describeClient(s, c, cmp.Or(s.Name, s.Login.Name))
 	if err := expect(r, err); err != nil {
 		return r, err
 	}

@@ -387,9 +387,9 @@ type anyPassword struct {
 // Mechanisms implements imapserver.Authenticator.
 func (anyPassword) Mechanisms() []string { return auth.Mechanisms() }
 
-// LoginAs implements imapserver.Authenticator.
-func (a anyPassword) LoginAs(ctx context.Context, _ netip.Addr, c auth.Credentials) (mailbox.User, error) {
-	return a.store.User(ctx, c.User)
+// Authenticate implements imapserver.Authenticator.
+func (a anyPassword) Authenticate(ctx context.Context, _ netip.Addr, c auth.Credentials) (auth.Login, error) {
+	return fakes.LoginOf(a.store.User(ctx, c.User))
 }
 
 func (s *sim) zerolog(node string) zerolog.Logger {

@@ -8,6 +8,7 @@ import (
 
 	"github.com/starling-mail/starling/internal/auth"
 	"github.com/starling-mail/starling/internal/mailstore"
+	"github.com/starling-mail/starling/mailbox"
 )
 
 // PlainLogins completes an imapserver.Authenticator that offers no SCRAM, and has no backends that can fail.
@@ -20,6 +21,17 @@ func (PlainLogins) Keys(context.Context, string) (auth.Keys, error) {
 
 // AllBackendsDown implements imapserver.Authenticator.
 func (PlainLogins) AllBackendsDown(context.Context) bool { return false }
+
+// LoginOf turns the result of looking up a user into that of a login with the user's own password.
+func LoginOf(u mailbox.User, err error) (auth.Login, error) {
+	switch {
+	case err != nil:
+		return auth.Login{}, err
+	case u.OnUpstream():
+		return auth.NewLogin(u, auth.ByBackend), nil
+	}
+	return auth.NewLogin(u, auth.ByPassword), nil
+}
 
 // LocalDelivery is an lmtp.Store without backends and login sources.
 type LocalDelivery struct{ mailstore.Store }
