@@ -74,7 +74,8 @@ func TestCommandInterruptsIdle(t *testing.T) {
 func TestCommandDoesNotWaitForDial(t *testing.T) {
 	s := newScript(t, Traits{}, 2)
 	s.expect(command(2001), Grant{Request: 2001, Conn: firstConn})
-	s.expectDial(command(2002))
+	s.expect(command(2002))
+	s.expectDial(s.after(brief))
 	s.expect(Released{Conn: firstConn, Mailbox: "INBOX"}, Grant{Request: 2002, Conn: firstConn})
 }
 
@@ -97,7 +98,8 @@ func TestTokenOpensNoFurtherConnection(t *testing.T) {
 func TestOnlyRefusalAfterLastConnectionRevokes(t *testing.T) {
 	s := newScript(t, Traits{}, 2)
 	s.expect(command(2001), Grant{Request: 2001, Conn: firstConn})
-	further := s.expectDial(command(2002))
+	s.expect(command(2002))
+	further := s.expectDial(s.after(brief))
 	s.expect(Dialed{Conn: further.Conn, Obstacle: Refused})
 	s.expect(Canceled{Credential: credentialID, Request: 2002})
 	s.expect(s.after(time.Hour))
