@@ -91,8 +91,9 @@ type Conn struct {
 
 	resemblesDovecot bool // see MayBeDovecot
 
-	alerts *Alerts     // nil before the first ALERT or ShareAlerts
-	idling *parkedIdle // of the StartIdle in progress
+	alerts *Alerts       // nil before the first ALERT or ShareAlerts
+	idling *parkedIdle   // of the StartIdle in progress
+	woken  chan struct{} // of the AwaitInput in progress
 
 	closed     atomic.Bool
 	mu         sync.Mutex

@@ -34,15 +34,40 @@ func (c *Conn) canPark(lot *park.Lot) bool {
 		return false
 	}
 	if c.spot == nil {
-		c.spot = lot.Spot(c.socket.Conn, func(why park.Reason) { c.idling.resume(why) })
+		c.spot = lot.Spot(c.socket.Conn, c.resume)
 	}
 	return true
 }
 
-// unpark lets a parked IDLE notice the end of the connection. mu is held.
+// AwaitInput waits until the server sends something or hangs up, or until a context or the connection
+// ends. It reads nothing, and may return earlier. The result is false if it cannot wait for this connection.
+func (c *Conn) AwaitInput(until context.Context, lot *park.Lot) bool {
+	if !c.Quiet() || !c.canPark(lot) || !c.spot.Polled() {
+		return false
+	}
+	c.woken = make(chan struct{})
+	stop := context.AfterFunc(until, c.spot.Wake)
+	defer stop()
+	if c.spot.Park(time.Time{}) {
+		<-c.woken
+	}
+	c.woken = nil
+	return true
+}
+
+// resume continues the operation that has parked the connection.
+func (c *Conn) resume(why park.Reason) {
+	if c.idling != nil {
+		c.idling.resume(why)
+	} else {
+		close(c.woken)
+	}
+}
+
+// unpark lets a parked operation notice the end of the connection. mu is held.
 func (c *Conn) unpark() {
 	if c.spot != nil && c.spot.Close() {
-		go c.idling.resume(park.Woken)
+		go c.resume(park.Woken)
 	}
 }
 

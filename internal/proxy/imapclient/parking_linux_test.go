@@ -7,6 +7,7 @@ import (
 	"errors"
 	"io"
 	"net"
+	"regexp"
 	"runtime"
 	"strings"
 	"testing"
@@ -189,4 +190,51 @@ func TestParkedIdleClosed(t *testing.T) {
 			i.Errorf("got %v, want ErrClosed", err)
 		}
 	})
+}
+
+var waitsForInput = regexp.MustCompile(`\[chan receive\]:\n.*\.AwaitInput\(`)
+
+// TestAwaitInput: each cause ends the wait, and a connection that is still open can go on to IDLE.
+func TestAwaitInput(t *testing.T) {
+	for name, cause := range map[string]func(i *idling){
+		"input":   func(i *idling) { i.say("* BYE\r\n") },
+		"hang-up": func(i *idling) { i.server.Close() },
+		"close":   func(i *idling) { i.conn.Close() },
+		"context": func(i *idling) { i.stop() },
+	} {
+		t.Run(name, func(t *testing.T) {
+			i := &idling{T: t, result: make(chan error, 1)}
+			i.connect(imapclient.Plain)
+			lot := park.NewLot(0)
+			defer lot.Close()
+			defer i.conn.Close()
+			until, stop := context.WithCancel(t.Context())
+			defer stop()
+			i.stop = stop
+			waited := make(chan bool)
+			go func() { waited <- i.conn.AwaitInput(until, lot) }()
+			stacks := make([]byte, 1<<20)
+			testwait.Until(t, "the connection waits", func() bool {
+				return waitsForInput.Match(stacks[:runtime.Stack(stacks, true)])
+			})
+			cause(i)
+			if !<-waited {
+				t.Error("the connection has not waited")
+			}
+			if name != "context" {
+				if i.conn.AwaitInput(t.Context(), lot) {
+					t.Error("the connection waits again")
+				}
+				return
+			}
+			ended, end := context.WithCancel(t.Context())
+			i.conn.StartIdle(t.Context(), ended, lot, nil, func(err error) { i.result <- err })
+			i.hear("s1 IDLE")
+			i.say("+ idling\r\n")
+			end()
+			i.hear("DONE")
+			i.say("s1 OK\r\n")
+			i.must(<-i.result)
+		})
+	}
 }
