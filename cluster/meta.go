@@ -20,21 +20,21 @@ const (
 // metaVersion is the first byte of a meta.
 const metaVersion = 1
 
-// Flags of a meta.
+// Flags of a meta. Do not reuse the blank bits, which nodes of 0.17.0 set.
 const (
 	drainingFlag = 1 << iota
 	interestFlag
 	requestsFlag
 	batchFlag
-	quietFlag // always set, as by all nodes since 0.16.0
+	_
 	messagesFlag
-	saysClosedFlag // likewise
+	_
 	closedFlag
 )
 
 // The second byte of flags.
 const (
-	packetsFlag = 1 << iota // always set, as by all nodes since 0.16.0
+	_ = 1 << iota
 	listenersFlag
 )
 
@@ -65,7 +65,7 @@ type meta struct {
 func (m *meta) append(dst []byte) []byte {
 	dst = append(dst, metaVersion)
 	dst = binary.BigEndian.AppendUint64(dst, m.instance)
-	flags := flagByte(m.draining, m.interest, m.requests, m.batch, true, m.messages, true, m.closed)
+	flags := flagByte(m.draining, m.interest, m.requests, m.batch, false, m.messages, false, m.closed)
 	dst = append(dst, flags, byte(len(m.codecs)))
 	for _, c := range m.codecs {
 		dst = append(dst, byte(c))
@@ -76,7 +76,7 @@ func (m *meta) append(dst []byte) []byte {
 	for _, k := range m.keys {
 		dst = append(dst, k[:]...)
 	}
-	return append(dst, flagByte(true, m.listeners))
+	return append(dst, flagByte(false, m.listeners))
 }
 
 // parseMeta decodes metadata and ignores trailing fields of newer versions.

@@ -67,8 +67,8 @@ func (s *Server) removeConsoleLogins(ctx context.Context, user string) error {
 	return err
 }
 
-// askToForgetConsoleLogins lets the other nodes call forgetConsoleLogins. It ignores errors: earlier
-// versions do not know the request, and Disconnect reports the nodes that do not answer.
+// askToForgetConsoleLogins lets the other nodes call forgetConsoleLogins. It ignores errors, because
+// Disconnect reports the nodes that do not answer.
 func (s *Server) askToForgetConsoleLogins(ctx context.Context, user string) {
 	if s.member == nil {
 		return

@@ -444,8 +444,8 @@ func TestUnansweredCountsUsers(t *testing.T) {
 	}
 }
 
-// TestReportOfOlderNode: 0.16.0 names only the users and the hanging servers.
-func TestReportOfOlderNode(t *testing.T) {
+// TestReportWithoutDetails: a report whose accounts are its groups names them only once.
+func TestReportWithoutDetails(t *testing.T) {
 	onTwoServers(t, func(t *testing.T, _ *network, nodes []*Director) {
 		d, a := nodes[0], hashOf("pool/a")
 		d.receiveStatus("n4", report{Life: lease, Hanging: []uint64{a}, Unanswered: map[uint64][]uint64{a: {hashOf("pool", "ada")}}})

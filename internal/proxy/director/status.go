@@ -35,7 +35,7 @@ type report struct {
 	Hanging []uint64 `json:"hanging,omitempty"`
 	// Unanswered has the sorted users for whom each server may still do this node's work.
 	Unanswered map[uint64][]uint64 `json:"unanswered,omitempty"`
-	// Work has the details of that work. Nodes of 0.16.0 send none.
+	// Work has the details of that work.
 	Work map[uint64]workReport `json:"work,omitempty"`
 	// Vacated has the time for which each server still counts as vacated.
 	Vacated map[uint64]time.Duration `json:"vacated,omitempty"`

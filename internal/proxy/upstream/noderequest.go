@@ -29,11 +29,11 @@ func (s *Store) Answer(_ context.Context, from string, request []byte) ([]byte, 
 }
 
 // needRoom is the second byte of a nodemsg.Verify request for room at the server's limit. An account's ID
-// and roomPadding bytes follow. The reply is 1 if the other node has closed a connection. Never reuse
-// the lower values, which had other meanings.
+// follows, and optionally roomPadding bytes. The reply is 1 if the other node has closed a connection.
+// Never reuse the lower values, which had other meanings.
 const needRoom = 3
 
-// roomPadding has no content, but nodes of 0.16.0 reject a request without it.
+// roomPadding has no content, but nodes of 0.17.0 reject a request without it.
 const roomPadding = 32
 
 // roomMaker returns the connpool.Options.MakeRoom of a backend. It does not wait for slow nodes once one
@@ -56,14 +56,16 @@ func (s *Store) roomMaker(upstream string) func(context.Context, string) bool {
 	}
 }
 
-// answerRoom answers an nodemsg.Verify request.
+// answerRoom answers a nodemsg.Verify request.
 func (s *Store) answerRoom(r *nodemsg.Reader) ([]byte, error) {
 	if r.Uvarint(needRoom) != needRoom {
 		return []byte{0}, r.Err()
 	}
 	var id mailbox.AccountID
 	r.Fill(id[:])
-	r.Bytes(roomPadding)
+	if r.Len() > 0 {
+		r.Bytes(roomPadding)
+	}
 	if err := r.End(); err != nil {
 		return nil, err
 	}
