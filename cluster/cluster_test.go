@@ -77,6 +77,18 @@ func start(t testing.TB, o Options, queue int, wrap ...func(Network) Network) *m
 	})
 }
 
+// startPatient is like start, but with memberlist's timeouts for a WAN. It takes more than half a minute
+// to declare a node dead, so a busy machine does not cause that.
+func startPatient(t testing.TB, o Options, queue int, wrap ...func(Network) Network) *member {
+	t.Helper()
+	return startWith(t, o, queue, func(n *Node) {
+		n.o.Profile = WAN // New has taken the node's own times from Local
+		for _, w := range wrap {
+			n.network = w(n.network)
+		}
+	})
+}
+
 // startWith is like start, but lets a function change the node before it starts.
 func startWith(t testing.TB, o Options, queue int, prepare func(*Node)) *member {
 	t.Helper()

@@ -53,7 +53,13 @@ func startPair(t *testing.T, lanes Lanes, answer func(context.Context, string, [
 // TestAskWithoutStreams shows that requests and replies of all sizes arrive whole by messages, more of
 // them at a time than a node takes gossip connections.
 func TestAskWithoutStreams(t *testing.T) {
-	n1, n2, _ := startPair(t, Broadcasts, echo)
+	o := Options{Name: "n1", Keys: []Key{NewKey()}, Lanes: Broadcasts, Answer: echo}
+	n1 := startPatient(t, o, 64)
+	o.Name, o.Join = "n2", []string{n1.GossipAddress().String()}
+	n2 := startPatient(t, o, 64)
+	awaitOthers(t, n1, "n2")
+	awaitOthers(t, n2, "n1")
+
 	var asking sync.WaitGroup
 	ask := func(from *member, to string, size, more int) {
 		asking.Go(func() {
@@ -71,7 +77,12 @@ func TestAskWithoutStreams(t *testing.T) {
 		ask(n2, "n1", 8+i, 100*i)
 	}
 	asking.Wait()
+}
 
+// TestAskKilledNodeWithoutStreams shows that a request by messages fails without a time limit.
+func TestAskKilledNodeWithoutStreams(t *testing.T) {
+	t.Parallel()
+	n1, n2, _ := startPair(t, Broadcasts, echo)
 	n2.kill()
 	_, err := n1.Ask(t.Context(), "n2", ofSize(8, 0))
 	unavailable(t, "a killed node", err)

@@ -294,10 +294,10 @@ func (m *countingNetwork) Join(at netip.AddrPort) error {
 func TestRestartAtOnce(t *testing.T) {
 	t.Parallel()
 	keys := []Key{NewKey()}
-	first := start(t, Options{Name: "n1", Keys: keys}, 64)
+	first := startPatient(t, Options{Name: "n1", Keys: keys}, 64)
 	gossip, stream := first.GossipAddress().String(), first.Members()[0].Stream
 	network := new(countingNetwork)
-	second := start(t, Options{Name: "n2", Keys: keys, Join: []string{gossip}, RejoinInterval: time.Hour}, 64, func(n Network) Network {
+	second := startPatient(t, Options{Name: "n2", Keys: keys, Join: []string{gossip}, RejoinInterval: time.Hour}, 64, func(n Network) Network {
 		network.Network = n
 		return network
 	})
@@ -307,7 +307,7 @@ func TestRestartAtOnce(t *testing.T) {
 	await(t, "packets in which memberlist sends no data of its own", func() bool { return network.silent.Load() > 20 })
 	first.kill()
 	joins := network.joins.Load()
-	again := start(t, Options{Name: "n1", Keys: keys, Gossip: gossip, Stream: stream}, 64)
+	again := startPatient(t, Options{Name: "n1", Keys: keys, Gossip: gossip, Stream: stream}, 64)
 	awaitStreams(t, again, second)
 	if network.joins.Load() == joins {
 		t.Error("the other node did not exchange the lists of members immediately")
