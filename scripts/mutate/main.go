@@ -26,6 +26,7 @@ type options struct {
 	list      bool
 	uncovered bool
 	match     *regexp.Regexp
+	since     string // a commit
 	sample    int
 	seed      uint64
 	tests     map[string]*regexp.Regexp // by the name of a package; without an entry, all tests run
@@ -39,6 +40,7 @@ func main() {
 	flag.BoolVar(&opts.list, "list", false, "print the mutants, and run no tests")
 	flag.BoolVar(&opts.uncovered, "uncovered", false, "print the mutants that affect no test, and try none")
 	flag.TextVar(opts.match, "match", opts.match, "only mutants whose FILE:LINE matches this `regexp`")
+	flag.StringVar(&opts.since, "since", "", "only mutants on lines that have changed since this `commit`")
 	flag.IntVar(&opts.sample, "sample", 0, "draw this many mutants at random (default: all)")
 	flag.Uint64Var(&opts.seed, "seed", 1, "seed of the sample")
 	flag.Func("run", "in a package, run only the matching tests: `NAME:REGEXP`; may be repeated", opts.selectTests)
@@ -72,6 +74,11 @@ func run(ctx context.Context, out io.Writer, opts options, targets []string) err
 	packages, err := loadPackages(ctx, targets)
 	if err != nil {
 		return err
+	}
+	if opts.since != "" {
+		if err := keepChanged(ctx, packages, opts.since); err != nil {
+			return err
+		}
 	}
 	chosen := choose(packages, opts)
 	r := report{out: out, counts: make(map[kind]score)}
