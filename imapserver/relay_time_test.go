@@ -158,3 +158,39 @@ func TestRelayHalfCloseWithTLS(t *testing.T) {
 		})
 	}
 }
+
+// TestRelayIdleTime: the time since the last command goes on while the backend talks in IDLE.
+func TestRelayIdleTime(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		testwait.LimitBubble(t)
+		h := newRelayHost(t)
+		ln := imaptest.NewListener()
+		h.serve(ln, imapserver.ListenerOptions{})
+		client, backend := imaptest.NewConn(), imaptest.NewConn()
+		h.expectLogin(backend, func() error { return nil }, "IMAP4rev1")
+		ln.Offer(client)
+		client.Send("l LOGIN alice secret\r\n")
+		for _, step := range []struct {
+			sender *imaptest.Conn
+			line   string
+			idle   time.Duration
+		}{
+			{client, "a NOOP", 0},
+			{backend, "a OK done", 0},
+			{client, "b IDLE", 0},
+			{backend, "+ idling", 0},
+			{backend, "* OK Still here", time.Minute},
+			{backend, "* 1 EXISTS", 2 * time.Minute},
+			{client, "DONE", 0},
+		} {
+			time.Sleep(time.Minute)
+			step.sender.Send(step.line + "\r\n")
+			synctest.Wait()
+			if got := time.Since(h.server.Connections(imapserver.Selection{}, 0, 1)[0].Active); got != step.idle {
+				t.Errorf("after %q: idle for %v, want %v", step.line, got, step.idle)
+			}
+		}
+		client.HangUp()
+		backend.HangUp()
+	})
+}

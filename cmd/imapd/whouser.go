@@ -5,7 +5,6 @@ import (
 	"cmp"
 	"fmt"
 	"io"
-	"slices"
 	"time"
 
 	"github.com/starling-mail/starling/internal/admin"
@@ -39,10 +38,10 @@ func formatUserReport(r admin.UserReport, now time.Time) []byte {
 	_ = writeClients(out, r.Connections, r.Unanswered, now)
 	if r.Backend.Upstream != "" {
 		fmt.Fprint(out, "\nConnections to the backend\n")
-		isRelayed := func(m admin.WatchedMailbox) bool { return m.Method == admin.WatchedByClient }
-		if len(r.ServerConnections) == 0 && slices.ContainsFunc(r.Mailboxes, isRelayed) {
+		if r.HasRelayedClients() {
 			fmt.Fprintln(out, "one for each client (relay mode)")
-		} else {
+		}
+		if len(r.ServerConnections) > 0 || !r.HasRelayedClients() {
 			writeServerConnections(out, r.ServerConnections, now)
 		}
 		fmt.Fprint(out, "\nWatched mailboxes\n")
@@ -93,9 +92,12 @@ func writeServerConnections(out io.Writer, list []admin.ServerConnections, now t
 
 func writeWatchedMailboxes(out io.Writer, list []admin.WatchedMailbox, now time.Time) {
 	writeSection(out, list, "MAILBOX\tCLIENTS\tNODE\tLAST CHANGE\tWATCHED BY", func(m admin.WatchedMailbox) []string {
-		reported := "none yet"
-		if !m.Reported.IsZero() {
+		var reported string
+		switch {
+		case !m.Reported.IsZero():
 			reported = timeAgo(m.Reported, now)
+		case m.SeesChanges():
+			reported = "none yet"
 		}
 		how := m.How()
 		if m.Reason != "" {

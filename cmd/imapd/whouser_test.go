@@ -28,3 +28,21 @@ func TestUserReportIsText(t *testing.T) {
 		t.Errorf("no %q in\n%s", want, got)
 	}
 }
+
+// TestReportInRelayMode: a client has a connection to the backend before it selects a mailbox.
+func TestReportInRelayMode(t *testing.T) {
+	const own = "one for each client (relay mode)"
+	report := admin.UserReport{User: "ada", Backend: admin.Backend{Upstream: "mail", Relay: true}}
+	report.Connections = []admin.Connection{{User: "ada", Protocol: "pop3"}}
+	if got := string(formatUserReport(report, time.Now())); strings.Contains(got, own) {
+		t.Errorf("without an IMAP client:\n%s", got)
+	}
+	report.Connections = []admin.Connection{{User: "ada"}}
+	if got := string(formatUserReport(report, time.Now())); !strings.Contains(got, own) {
+		t.Errorf("without a mailbox:\n%s", got)
+	}
+	report.Mailboxes = []admin.WatchedMailbox{{Mailbox: "INBOX", Method: admin.WatchedByClient}}
+	if got := string(formatUserReport(report, time.Now())); strings.Contains(got, "none yet") {
+		t.Errorf("with a mailbox:\n%s", got)
+	}
+}

@@ -25,11 +25,19 @@ type UserReport struct {
 	Outdated          []string            `json:"outdated,omitempty"`   // documented, but always empty
 }
 
+// HasRelayedClients reports whether IMAP clients have connections of their own to the backend.
+// ServerConnections does not count those.
+func (r UserReport) HasRelayedClients() bool {
+	isIMAP := func(c Connection) bool { return c.Protocol == "" && c.User == r.User }
+	return r.Backend.Relay && slices.ContainsFunc(r.Connections, isIMAP)
+}
+
 // A Backend is the place of a user's mail.
 type Backend struct {
 	Upstream string   `json:"upstream,omitempty"` // empty: the built-in store
 	Address  string   `json:"address,omitempty"`
 	Pool     bool     `json:"pool,omitempty"`     // the director has chosen Address
+	Relay    bool     `json:"relay,omitempty"`    // its mode is "relay"
 	Why      []string `json:"why,omitempty"`      // the steps that lead there
 	Problems []string `json:"problems,omitempty"` // of finding it, and those of GetStatus that concern the user
 }
@@ -88,6 +96,11 @@ type WatchedMailbox struct {
 	MaxPollSeconds float64   `json:"max_poll_seconds,omitempty"`
 	Reported       time.Time `json:"reported,omitzero"` // the last change; zero: none since watching began
 	RetryAt        time.Time `json:"retry_at,omitzero"` // the next attempt to get a connection; zero: none is planned
+}
+
+// SeesChanges reports whether a node learns of the changes, so that Reported has a meaning.
+func (m WatchedMailbox) SeesChanges() bool {
+	return m.Method != WatchedByClient && m.Method != NotWatched
 }
 
 // How describes the method in a few words.

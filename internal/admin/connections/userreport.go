@@ -123,6 +123,7 @@ func (r *Reporter) backendOf(ctx context.Context, user string, why []string, err
 	if u == nil || r.Director == nil {
 		return backend
 	}
+	backend.Relay = u.Mode == config.ModeRelay
 	var found admin.UserServer
 	if err == nil {
 		found, err = r.Director.ServerOf(ctx, user)

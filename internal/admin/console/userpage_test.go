@@ -114,3 +114,26 @@ func TestPageOfUserOnMissingNode(t *testing.T) {
 	b.misses("may not exist", "Nobody is logged in", "Nobody is connected.", "selected a mailbox.")
 	b.get("/servers?user=" + eve).misses("may not exist")
 }
+
+func TestPageOfRelayedUser(t *testing.T) {
+	s := newSite(t, func(o *Options) {
+		o.Admin.Director = new(fakePool)
+		o.Admin.Clients = relayedClients{o.Admin.Clients.(*clients)}
+	})
+	addEve(s)
+	b := newBrowser(t, s).logIn(root, rootPassword).get(userPath(eve))
+	b.sees("One for each IMAP client (relay mode).", "INBOX the client itself (relay mode) n1 – 1").misses("has an IMAP connection", "none yet")
+	b.press("End all connections").sees("lock the user on the backend")
+	b.get(userPath(ada)).press("End all connections").sees("To prevent this, lock the user.")
+}
+
+// relayedClients has the backend of eve in relay mode.
+type relayedClients struct{ *clients }
+
+func (c relayedClients) ReportUser(ctx context.Context, user string, aliases []string) (admin.UserReport, error) {
+	r, err := c.clients.ReportUser(ctx, user, aliases)
+	r.Backend.Relay = true
+	r.ServerConnections = nil
+	r.Mailboxes = []admin.WatchedMailbox{{Mailbox: "INBOX", Node: "n1", Method: admin.WatchedByClient}}
+	return r, err
+}
