@@ -28,6 +28,7 @@ func UseConsole(t *testing.T, script string, nodes ...ConsoleNode) {
 			"pid":     n.PID(),
 			"imap":    n.IMAP,
 			"pop3":    n.POP3,
+			"lmtp":    n.LMTP,
 			"console": "http://" + n.Console,
 		})
 	}

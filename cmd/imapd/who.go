@@ -174,7 +174,8 @@ func (a *app) kickCommand() *cobra.Command {
 		Long: `Disconnect clients on all nodes of the cluster. This ends the connections of a user, those from an
 address or network, or the one with the given SESSION in the output of "imapd who". The clients may
 log in again. To prevent this, use "imapd user lock", or "imapd user passwd" if somebody else
-knows the password: both end the connections too.
+knows the password: both end the connections too. If a backend checks the password, lock the user
+on the backend.
 
 With a USER, the user's logins to the console end too. The nodes also forget the user's cached
 passwords, so the next login is checked against the store or the source. The command names

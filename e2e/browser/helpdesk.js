@@ -166,6 +166,63 @@ async function restoreWithoutDuplicates(page) {
   assert.match(await client.ask('a STATUS INBOX (MESSAGES)', /STATUS/), /MESSAGES 2/);
 }
 
+// countMail returns the number of messages in all mailboxes of a client's account.
+async function countMail(client, mailboxes) {
+  let sum = 0;
+  for (const mailbox of mailboxes) {
+    const [, messages] = (await client.ask(`s STATUS ${mailbox} (MESSAGES)`, /STATUS.*MESSAGES/)).match(/MESSAGES (\d+)/);
+    sum += Number(messages);
+  }
+  return sum;
+}
+
+async function restoreOnlyLostMail(page) {
+  const fay = 'fay@example.org';
+  const mailboxes = ['INBOX', 'Filed', 'Archive', 'Trash', 'Junk', 'Sent', 'Drafts'];
+  addUser(fay);
+  imapd(node, ['quota', 'set', fay, '--storage', '2MiB', '--messages', '250']);
+  const client = await imap(node, fay, 'Desktop');
+  const mails = Array.from({ length: 250 }, (_, i) => `Subject: mail ${i}\r\n\r\nText.\r\n`);
+  await client.ok(`APPEND INBOX ${mails.map((mail) => `{${mail.length}+}\r\n${mail}`).join(' ')}`);
+  for (const path of ['/users?search=fay', `/user?name=${fay}`]) {
+    await page.goto(path);
+    await sees(page, /limit of 250 messages reached/);
+    await fits(page, `full-${path.match(/\w+/)}`);
+  }
+
+  imapd(node, ['quota', 'set', fay, '--messages', 'none']);
+  for (const command of ['CREATE Filed', 'SELECT INBOX', 'COPY 1:249 Filed', 'STORE 1:250 +FLAGS.SILENT \\Deleted', 'CLOSE']) {
+    await client.ok(command);
+  }
+  await page.goto(`/deleted?name=${fay}`);
+  await press(page, 'Restore all deleted messages of INBOX');
+  await sees(page, /Restored: 1 message, to INBOX. Skipped: 249 messages that the account still has, in Filed/);
+  assert.equal(await countMail(client, mailboxes), 250);
+  await fits(page, 'skipped');
+  await press(page, 'Restore these too');
+  assert.equal(await countMail(client, mailboxes), 499);
+}
+
+async function confirmAsAnotherUser(browser) {
+  const [gus, hal] = ['gus@example.org', 'hal@example.org'];
+  for (const user of [gus, hal]) {
+    addUser(user);
+    imapd(node, ['user', 'app-password', 'add', user, '--name', 'Phone']);
+  }
+  const first = await logIn(browser, node, gus);
+  await press(first, 'Revoke the password of Phone');
+  const second = await first.context().newPage();
+  await second.goto('/login');
+  await second.getByLabel('Mail address or login name').fill(hal);
+  await second.getByLabel('Password').fill(site.password);
+  await press(second, 'Log in');
+  await press(first, 'Revoke');
+  await sees(first, /belongs to another account/);
+  for (const user of [gus, hal]) {
+    assert.match(imapd(node, ['user', 'app-password', 'list', user]), /Phone/);
+  }
+}
+
 async function longNames(page) {
   const name = `${'n'.repeat(64)}@${'d'.repeat(60)}.${'e'.repeat(60)}.example`;
   addUser(name);
@@ -188,5 +245,7 @@ main(async (browser) => {
   await keepTheSearch(page);
   await confirmTooLate(page);
   await restoreWithoutDuplicates(page);
+  await restoreOnlyLostMail(page);
+  await confirmAsAnotherUser(browser);
   await longNames(page);
 });

@@ -53,6 +53,8 @@ type UpstreamServer struct {
 	// UnansweredUsers counts the users whose mail or command it has not answered. Neither a failover nor a
 	// drain moves them.
 	UnansweredUsers int `json:"unanswered_users,omitempty"`
+	// WaitingUsers has the names of the first 20 of them.
+	WaitingUsers []string `json:"waiting_users,omitempty"`
 	// Hanging means that no user fails over from it or to it, because its storage seems to hang.
 	Hanging bool `json:"hanging,omitempty"`
 	// Problems are the other findings of the nodes: services that are full or fail.
@@ -93,6 +95,11 @@ type UserServer struct {
 	// Unanswered means that the user stays there, because the server has not answered a mail or a command
 	// of the user, or of the domain that moves with the user.
 	Unanswered bool `json:"unanswered,omitempty"`
+	// UnansweredAt has the servers (UPSTREAM/ADDRESS) with such work that the user has left, or is being
+	// moved from. They may still do it while the user is on another server.
+	UnansweredAt []string `json:"unanswered_at,omitempty"`
+	// Configured is the backend that the patterns of the configuration give the user, or "".
+	Configured string `json:"-"`
 	// NoQuorum means that too few voters answer the node, so the user may be on another server.
 	NoQuorum bool `json:"no_quorum,omitempty"`
 }

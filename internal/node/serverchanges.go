@@ -24,9 +24,28 @@ import (
 func (d adminDirector) Move(ctx context.Context, user, target string) (out admin.Decided, err error) {
 	out, err = d.migrations.Move(ctx, user, target)
 	if err == nil {
-		out.Warning = cmp.Or(out.Warning, d.unusedTargetWarning(target))
+		out.Warning = cmp.Or(out.Warning, d.unusedTargetWarning(target), d.twoServersWarning(ctx, user, target))
 	}
 	return out, err
+}
+
+// twoServersWarning returns a warning if a move takes a user away from unanswered work, or "".
+func (s servers) twoServersWarning(ctx context.Context, user, target string) string {
+	name, err := s.fullName(target)
+	if err != nil || !s.overridesUnanswered(name) {
+		return ""
+	}
+	account, _, err := s.proxy.Find(ctx, user)
+	if err != nil || account.PoolKey == "" {
+		return ""
+	}
+	left := s.unansweredBeside(account, name)
+	if len(left) == 0 {
+		return ""
+	}
+	const text = `%s has not answered a mail or a command of the user, and may still do that work while the user is on %s: ` +
+		`stop %[1]s with "kill -9", or reset its machine`
+	return fmt.Sprintf(text, display.Enumerate(left), name)
 }
 
 // unusedTargetWarning returns a warning if a user is moved to a server that is drained or down, or "".

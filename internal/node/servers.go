@@ -119,6 +119,12 @@ func addReport(sum *admin.UpstreamServer, node string, report admin.UpstreamServ
 		problem.Node = node
 		sum.Problems = append(sum.Problems, problem)
 	}
+	slices.SortFunc(sum.Problems, func(a, b admin.ServerProblem) int {
+		return cmp.Or(cmp.Compare(a.Service, b.Service), cmp.Compare(a.Node, b.Node))
+	})
+	if sum.UnansweredUsers > 0 { // otherwise nobody waits for the server, as after "down"
+		sum.WaitingUsers = firstUsers(append(sum.WaitingUsers, report.WaitingUsers...))
+	}
 }
 
 func describeVoters(out *admin.Servers, h director.Health) {
@@ -146,11 +152,21 @@ func (s servers) ServerOf(ctx context.Context, user string) (out admin.UserServe
 	}
 	out.Upstream = account.Upstream.Name
 	out.Address = address
+	c := s.config()
+	if i := c.Upstream(user); i >= 0 {
+		out.Configured = c.Upstreams[i].Name
+	}
 	if account.PoolKey != "" {
 		// A move may concern another name of the account, or its whole domain.
 		out.Moved = cmp.Or(s.director.Decided(s.movedKey(account)), out.Moved)
 		out.Address, out.Used, err = s.director.ServerOf(ctx, out.Upstream, account.PoolKey)
-		out.Unanswered = s.director.StaysForAnswer(out.Upstream, out.Address, account.PoolKey)
+		next := serverID(out.Upstream, out.Address)
+		if s.overridesUnanswered(out.Moved) {
+			next = out.Moved
+		}
+		out.UnansweredAt = s.unansweredBeside(account, next)
+		isLeaving := next != serverID(out.Upstream, out.Address)
+		out.Unanswered = !isLeaving && s.director.StaysForAnswer(out.Upstream, out.Address, account.PoolKey)
 		out.NoQuorum = s.inCluster && !out.Used && s.director.Health().NoMajority != nil
 		return out, err
 	}
@@ -159,4 +175,23 @@ func (s servers) ServerOf(ctx context.Context, user string) (out admin.UserServe
 		out.Used = out.Used || len(r.Connections) > 0
 	})
 	return out, err
+}
+
+// overridesUnanswered reports whether a move to this target takes a user away from unanswered work.
+func (s servers) overridesUnanswered(target string) bool {
+	h := s.director.Health()
+	_, inPool := h.Servers[target]
+	return inPool && s.director.InUse(target) && !slices.Contains(h.Unreachable, target)
+}
+
+// unansweredBeside returns the servers of an account's pool, except one, that have not answered its work.
+func (s servers) unansweredBeside(account proxy.Account, except string) (names []string) {
+	pool := account.Upstream
+	for _, address := range pool.ServerAddresses() {
+		name := serverID(pool.Name, address)
+		if name != except && s.director.StaysForAnswer(pool.Name, address, account.PoolKey) {
+			names = append(names, name)
+		}
+	}
+	return names
 }

@@ -7,7 +7,9 @@ import (
 	"github.com/starling-mail/starling/internal/admin"
 	"github.com/starling-mail/starling/internal/config"
 	"github.com/starling-mail/starling/internal/mailstore"
+	"github.com/starling-mail/starling/internal/proxy/director"
 	"github.com/starling-mail/starling/internal/proxy/health"
+	"github.com/starling-mail/starling/internal/status"
 )
 
 // serverID returns the name by which a server is known in the whole cluster: UPSTREAM/ADDRESS.
@@ -88,7 +90,7 @@ func (n *Node) serverStats() map[string]admin.UpstreamServer {
 		}
 		list[serverID(s.Upstream, s.Name)] = one
 	}
-	for name, statuses := range n.serviceStatuses() {
+	for name, statuses := range n.reportedStatuses() {
 		one := list[name]
 		one.Problems = serverProblems(statuses, len(one.Failing) > 0)
 		if len(one.Problems) > 0 {
@@ -96,7 +98,47 @@ func (n *Node) serverStats() map[string]admin.UpstreamServer {
 		}
 	}
 	n.addReplacedInboxes(list)
+	n.addWaitingUsers(list)
 	return list
+}
+
+// reportedStatuses is serviceStatuses with the judgement of "imapd status", which also counts failed probes.
+func (n *Node) reportedStatuses() map[string][]health.Status {
+	statuses := n.serviceStatuses()
+	pools := n.director.Health().Servers
+	for _, b := range n.proxy.Backends() {
+		name := serverID(b.Upstream(), b.Address())
+		facts := status.BackendFacts{
+			Decided:    n.director.Decided(director.State + name),
+			Statuses:   statuses[name],
+			Symptoms:   b.Symptoms(),
+			PoolServer: status.PoolServer(pools[name]),
+		}
+		for _, fault := range facts.FaultsBesideIMAP() {
+			isSameService := func(s health.Status) bool { return s.Service == fault.Service }
+			statuses[name] = append(slices.DeleteFunc(statuses[name], isSameService), fault)
+		}
+	}
+	return statuses
+}
+
+// addWaitingUsers names the users whose work of this node the servers of pools have not answered.
+func (n *Node) addWaitingUsers(list map[string]admin.UpstreamServer) {
+	for _, b := range n.proxy.Backends() {
+		name := serverID(b.Upstream(), b.Address())
+		server, listed := list[name]
+		if listed && b.Pool {
+			server.WaitingUsers = firstUsers(b.Unanswered().Accounts)
+			list[name] = server
+		}
+	}
+}
+
+// firstUsers returns the first different names, for admin.UpstreamServer.WaitingUsers.
+func firstUsers(names []string) []string {
+	const most = 20
+	names = slices.Compact(slices.Sorted(slices.Values(names)))
+	return names[:min(len(names), most)]
 }
 
 // sessionEvidence is how long data from a server outside of a pool shows that it has sessions. It is

@@ -24,6 +24,8 @@ type Backend struct {
 	// State is "ok", the worst problem ("unreachable", "failing", "at limit", "slow"), or the
 	// decision of an administrator ("draining", "down").
 	State string `json:"state"`
+	// Affected has the protocols that State concerns, if the server also has IMAP and that is not among them.
+	Affected []string `json:"affected,omitempty"`
 	// Hanging means that a server of a pool keeps its users, because its storage seems to hang.
 	Hanging bool `json:"hanging,omitempty"`
 	// Users counts the users who are logged in there. If a node has more than maxNames of them, those
@@ -64,17 +66,27 @@ func (b Backend) Label() string {
 	if b.Hanging {
 		return "hanging"
 	}
+	if len(b.Affected) > 0 {
+		return strings.Join(b.Affected, ", ") + " " + b.State
+	}
 	return b.State
 }
 
-func badness(state string) int { return slices.Index(backendStates, state) }
-
-func worse(a, b string) string {
-	if badness(b) > badness(a) {
-		return b
+// worsen adds a state that concerns some protocols. Without protocols, it concerns the whole server.
+func (b *Backend) worsen(state string, protocols []string) {
+	switch {
+	case badness(state) > badness(b.State):
+		b.State = state
+		b.Affected = protocols
+	case state != b.State:
+	case len(protocols) == 0 || len(b.Affected) == 0:
+		b.Affected = nil
+	default:
+		b.Affected = slices.Compact(slices.Sorted(slices.Values(slices.Concat(b.Affected, protocols))))
 	}
-	return a
 }
+
+func badness(state string) int { return slices.Index(backendStates, state) }
 
 const (
 	// maxBackends limits the servers in a report, since a lookup can name thousands.
@@ -88,19 +100,24 @@ func describeBackends(facts []BackendFacts) []Backend {
 	var list []Backend
 	for i := range facts {
 		b := &facts[i]
-		state := cmp.Or(b.Decided, BackendOK)
+		one := Backend{Name: b.name(), State: cmp.Or(b.Decided, BackendOK), Users: len(b.Users)}
+		one.Response = Seconds(b.Symptoms.Response.Seconds())
+		one.Services = protocolsOf(b.Services...)
 		for _, p := range backendProblems(b) {
+			protocols := p.protocols
+			if !slices.Contains(one.Services, "imap") || slices.Contains(protocols, "imap") {
+				protocols = nil
+			}
 			if !p.Isolated {
-				state = worse(state, stateOfKind[p.Kind])
+				one.worsen(stateOfKind[p.Kind], protocols)
 			}
 		}
 		if b.hangsCritically() {
-			state = stateOfKind[BackendFailing]
+			one.State = stateOfKind[BackendFailing]
+			one.Affected = nil
 		}
-		one := Backend{Name: b.name(), State: state, Users: len(b.Users), Response: Seconds(b.Symptoms.Response.Seconds())}
 		one.Hanging = b.HangsFor > 0 && b.Decided != backendDown
-		one.Services = protocolsOf(b.Services...)
-		if state == stateOfKind[BackendUnreachable] {
+		if one.State == stateOfKind[BackendUnreachable] && one.Affected == nil {
 			one.Response = 0 // it is from before the outage
 		}
 		if len(b.Users) <= maxNames {
@@ -189,6 +206,25 @@ func (b *BackendFacts) host() string {
 func (b *BackendFacts) statuses() (list []health.Status) {
 	for _, s := range slices.Concat(b.Statuses, b.Symptoms.Checks, b.Symptoms.Busy) {
 		if !slices.ContainsFunc(list, func(other health.Status) bool { return other.Service == s.Service }) {
+			list = append(list, s)
+		}
+	}
+	return list
+}
+
+// FaultsBesideIMAP returns the other services that make the server faulty, each with the state that its
+// problem describes. It is empty if a problem of the whole server explains them.
+func (b *BackendFacts) FaultsBesideIMAP() (list []health.Status) {
+	if b.HangsFor > 0 {
+		return nil
+	}
+	states := map[Kind]health.State{BackendUnreachable: health.Unreachable, BackendFailing: health.Failing, BackendFull: health.Full}
+	problems := backendProblems(b)
+	for _, s := range b.statuses() {
+		p := serviceProblem(b, s)
+		isReported := slices.ContainsFunc(problems, func(other Problem) bool { return other.Text == p.Text })
+		if isReported && !p.Isolated && !slices.Contains(p.protocols, "imap") {
+			s.State = states[p.Kind]
 			list = append(list, s)
 		}
 	}

@@ -4,6 +4,7 @@ import (
 	"errors"
 	"fmt"
 	"os"
+	"slices"
 	"strings"
 	"testing"
 	"time"
@@ -130,5 +131,23 @@ func TestHangingLabel(t *testing.T) {
 	}
 	if got := joinBackends(nodes[1:])[0]; got.Label() != BackendOK {
 		t.Errorf("without the hang: got %+v", got)
+	}
+}
+
+// TestLabelNamesTheService: only if no node sees the same or a worse state for the whole server.
+func TestLabelNamesTheService(t *testing.T) {
+	lmtp := Backend{State: "unreachable", Affected: []string{"lmtp"}}
+	for want, other := range map[string]Backend{
+		"lmtp unreachable":       {State: "slow"},
+		"lmtp, pop3 unreachable": {State: "unreachable", Affected: []string{"pop3"}},
+		"unreachable":            {State: "unreachable"},
+	} {
+		nodes := []Node{{Report: Report{Backends: []Backend{lmtp}}}, {Report: Report{Backends: []Backend{other}}}}
+		for range nodes {
+			if got := joinBackends(nodes)[0].Label(); got != want {
+				t.Errorf("got %q, want %q", got, want)
+			}
+			slices.Reverse(nodes)
+		}
 	}
 }

@@ -152,7 +152,7 @@ func joinBackends(nodes []Node) []Backend {
 	for _, node := range nodes {
 		for _, b := range node.Report.Backends {
 			other := byName[b.Name]
-			b.State = worse(b.State, other.State)
+			b.worsen(other.State, other.Affected)
 			b.Hanging = b.Hanging || other.Hanging
 			b.Users += other.Users
 			b.Names = slices.Concat(b.Names, other.Names)

@@ -3,12 +3,16 @@
 package pools
 
 import (
+	"bufio"
+	"context"
 	"encoding/base64"
+	"io"
 	"net"
 	"net/http"
 	"net/http/httptest"
 	"os"
 	"strings"
+	"sync"
 	"testing"
 
 	"github.com/starling-mail/starling/e2e"
@@ -63,4 +67,80 @@ func TestConsoleOfCluster(t *testing.T) {
 		e2e.Within(t, e2e.Soon, "the node is ready", func() bool { return isReady(health[i]) })
 	}
 	e2e.UseConsole(t, "cluster.js", nodes...)
+}
+
+// TestConsoleWithFaultyBackends: in Chromium, the pages name the faults of backends, and the questions
+// the risks of a move. The steps are in e2e/browser.
+func TestConsoleWithFaultyBackends(t *testing.T) {
+	e2e.Need(t, "node", "npm", "chromium")
+	if os.Getuid() != 0 {
+		t.Skip("Dovecot must be started by root")
+	}
+	const hanging, healthy, relayed = "127.0.0.1", "127.0.0.9", "127.0.0.10"
+	config := dovecot.Config{NoSync: true, Extra: "listen = " + hanging + ", " + healthy + ", " + relayed}
+	d := e2e.StartDovecot(t, config, "ann", "cat")
+	_, lmtpPort, err := net.SplitHostPort(e2e.FreeOn(t, 1))
+	e2e.Must(t, err)
+	serveEach(t, net.JoinHostPort(hanging, lmtpPort), takeMailWithoutAnswer)
+	serveEach(t, net.JoinHostPort(healthy, lmtpPort), takeMailWithoutAnswer) // it gets none
+	serveEach(t, net.JoinHostPort(relayed, lmtpPort), func(c net.Conn) { io.Copy(io.Discard, c) })
+	pool := func(mode, user string, hosts ...string) map[string]any {
+		var servers []string
+		for _, host := range hosts {
+			servers = append(servers, strings.Replace(d.IMAP, "127.0.0.1", host, 1))
+		}
+		return map[string]any{
+			"servers": servers, "lmtp": ":" + lmtpPort, "mode": mode, "tls": "none", "strip_domain": true, "users": []string{user},
+		}
+	}
+	console := e2e.FreeOn(t, 1)
+	n, err := node.New(e2e.Binary, t.TempDir(), node.Settings{
+		"store":   {"kind": "none"},
+		"server":  {"grace_period": "5s"},
+		"listen":  {"lmtp": node.FreePort},
+		"auth":    {"default_domain": "example.org"},
+		"console": {"listen": console, "tls": false, "admin_user": "root", "admin_password": e2e.Password},
+		"upstream": {
+			"main":    pool("track", "ann@example.org", hanging, healthy),
+			"relayed": pool("relay", "cat@example.org", relayed),
+		},
+	})
+	e2e.Must(t, err)
+	e2e.Serve(t, n)
+	e2e.UseConsole(t, "backends.js", e2e.ConsoleNode{Node: n, Console: console})
+}
+
+// serveEach calls talk for each connection to an address, until the test ends.
+func serveEach(t *testing.T, address string, talk func(net.Conn)) {
+	listener, err := net.Listen("tcp", address)
+	e2e.Must(t, err)
+	context.AfterFunc(t.Context(), func() { listener.Close() })
+	var serving sync.WaitGroup
+	t.Cleanup(serving.Wait)
+	serving.Go(func() {
+		for {
+			c, err := listener.Accept()
+			if err != nil {
+				return
+			}
+			serving.Go(func() {
+				defer c.Close()
+				defer context.AfterFunc(t.Context(), func() { c.Close() })()
+				talk(c)
+			})
+		}
+	})
+}
+
+// takeMailWithoutAnswer is an LMTP server whose storage hangs.
+func takeMailWithoutAnswer(c net.Conn) {
+	io.WriteString(c, "220 ready\r\n")
+	for lines := bufio.NewScanner(c); lines.Scan(); {
+		if lines.Text() == "DATA" {
+			io.WriteString(c, "354 go on\r\n")
+			io.Copy(io.Discard, c)
+			return
+		}
+		io.WriteString(c, "250 ok\r\n")
+	}
 }

@@ -205,12 +205,9 @@ var actions = map[string]action{
 		subject: func(v *request) (string, error) {
 			return v.field("user") + " to " + cmp.Or(v.field("server"), "the backend that Starling chooses"), nil
 		},
-		button: "Move the user",
-		note:   "The mail programs of the user reconnect automatically.",
-		run: func(v *request) (string, error) {
-			d, err := do(v, admin.MoveToServer{User: v.field("user"), To: v.field("server")})
-			return cmp.Or(d.Warning, "The user is moved") + "." + unreached(d), err
-		},
+		button:  "Move the user",
+		details: (*request).moveDetails,
+		show:    (*request).moveUser,
 	},
 	"redeliver": {
 		admin:    true,

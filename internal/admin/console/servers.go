@@ -19,11 +19,12 @@ import (
 // serversPage is the content of the page about the backends.
 type serversPage struct {
 	admin.Servers
-	Rows    []serverRow
-	Search  string            // name of a user
-	Found   *admin.UserServer // the server of this user
-	Missing string            // names of the voters that do not answer
-	Silent  string            // names of the nodes that do not answer
+	Rows     []serverRow
+	Problems []status.Problem  // those of "imapd status" that concern a server
+	Search   string            // name of a user
+	Found    *admin.UserServer // the server of this user
+	Missing  string            // names of the voters that do not answer
+	Silent   string            // names of the nodes that do not answer
 	// LacksNodes means that a node does not answer, or has dropped out of the cluster.
 	LacksNodes bool
 }
@@ -38,7 +39,7 @@ type serverRow struct {
 // Name returns UPSTREAM/ADDRESS.
 func (row serverRow) Name() string { return row.Upstream + "/" + row.Address }
 
-// Obstacle returns a word for the reason why the server takes no users, or "".
+// Obstacle returns the reason why the server takes no users, or "".
 func (row serverRow) Obstacle() string {
 	switch {
 	case row.State != "up":
@@ -47,13 +48,16 @@ func (row serverRow) Obstacle() string {
 		return "unreachable"
 	case row.Hanging:
 		return "hanging"
-	case len(row.Problems) > 0 && row.Problems[0].State == admin.ServerFull:
-		return admin.ServerFull
+	case len(row.Problems) > 0 && row.Problems[0].Service == "imap":
+		return row.Problems[0].State
 	case len(row.Problems) > 0:
-		return "failing"
+		return row.Problems[0].State + " for " + row.Problems[0].Service
 	}
 	return ""
 }
+
+// UnnamedUsers counts the users who wait for an answer, but are not in WaitingUsers.
+func (row serverRow) UnnamedUsers() int { return max(row.UnansweredUsers-len(row.WaitingUsers), 0) }
 
 func (v *request) servers() error {
 	page := serversPage{Search: v.query("user")}
@@ -69,7 +73,7 @@ func (v *request) servers() error {
 		summary = Summarize(nodes, unanswered)
 		return err
 	})
-	if page.Search != "" && !v.live {
+	if page.Search != "" {
 		page.Found, lookupErr = v.serverOf(page.Search)
 	}
 	if err := asks.Wait(); err != nil {
@@ -85,10 +89,17 @@ func (v *request) servers() error {
 			row.DrainWait, _ = do(v, admin.GetDrainWait{Server: row.Name()})
 		}
 	}
+	page.Problems = problemsOfBackends(summary)
 	page.Silent = strings.Join(page.Unanswered, ", ")
 	page.LacksNodes = len(v.withMissing(page.Unanswered)) > 0
 	page.Missing = strings.Join(page.Servers.Missing, ", ")
 	return v.show("servers", "Backends", page)
+}
+
+func problemsOfBackends(s status.Summary) []status.Problem {
+	return slices.DeleteFunc(s.Problems, func(p status.Problem) bool {
+		return !slices.ContainsFunc(s.Backends, func(b status.Backend) bool { return b.Name == p.Subject })
+	})
 }
 
 // serverOf returns the server of a user, or an error that tells why there is none.
@@ -146,8 +157,14 @@ func (p serversPage) Targets() []serverRow {
 }
 
 // MoveHasEffect reports whether the user who was found is at the place that an administrator has chosen.
-func (p serversPage) MoveHasEffect() bool {
-	return p.Found.Moved == p.Found.Upstream || p.Found.Moved == p.Found.Upstream+"/"+p.Found.Address
+func (p serversPage) MoveHasEffect() bool { return isAt(p.Found, p.Found.Moved) }
+
+// OtherTarget returns the place that an administrator has chosen for that user if it is not in Targets, or "".
+func (p serversPage) OtherTarget() string {
+	if slices.ContainsFunc(p.Targets(), func(row serverRow) bool { return row.Name() == p.Found.Moved }) {
+		return ""
+	}
+	return p.Found.Moved
 }
 
 // MoveObstacle returns the Obstacle of the server that an administrator has chosen for that user.
@@ -169,6 +186,9 @@ func serverSubject(v *request) (string, error) {
 
 // setServer changes the state of a server, and returns a notice that begins with done.
 func (v *request) setServer(state, done string) (string, error) {
+	if err := v.checkStateAsSeen(state); err != nil {
+		return "", err
+	}
 	if state == "draining" {
 		if err := v.checkDrainWait(); err != nil {
 			return "", err
@@ -179,6 +199,26 @@ func (v *request) setServer(state, done string) (string, error) {
 		done += " " + d.Warning
 	}
 	return done + unreached(d), err
+}
+
+// checkStateAsSeen refuses to undo a decision that somebody has made since the administrator has seen the
+// list. "down" undoes nothing, and may be urgent.
+func (v *request) checkStateAsSeen(wanted string) error {
+	seen := v.field("seen")
+	if seen == "" || wanted == "down" {
+		return nil
+	}
+	list, err := do(v, admin.ListServers{})
+	if err != nil {
+		return err
+	}
+	for _, s := range list.Servers {
+		name := s.Upstream + "/" + s.Address
+		if name == v.field("server") && s.State != seen && s.State != wanted {
+			return refuse(mailbox.InUse, "somebody has changed the state of "+name+" to “"+s.State+"” meanwhile"+unchanged)
+		}
+	}
+	return nil
 }
 
 // checkDrainWait refuses a drain that would keep the browser waiting.
@@ -237,11 +277,13 @@ func (v *request) withdrawalDetails(state string) (string, error) {
 		"and cannot log in until you put a backend into use again.", nil
 }
 
+// stopFirst begins the warning before users leave a server that has not answered their work.
+const stopFirst = `First stop it with "kill -9" or reset its machine, or it may do that work while `
+
 // withdrawalEffect describes how the users of a server reach the other ones.
 func withdrawalEffect(server admin.UpstreamServer, state string) string {
 	effect := "All its users are moved to the other backends at the same time."
-	unanswered := ` It has not answered the mail or commands of %s. First stop it with "kill -9" or reset its machine, ` +
-		"or it may do that work while they are on another backend."
+	unanswered := " It has not answered the mail or commands of %s. " + stopFirst + "they are on another backend."
 	if state == "draining" {
 		effect = "Its users are moved to the other backends, one after another. Their mail programs reconnect automatically."
 		unanswered = " It has not answered the mail or commands of %s. They stay there until it answers."

@@ -3,6 +3,7 @@ package console
 import (
 	"context"
 	"slices"
+	"strings"
 	"testing"
 
 	"github.com/starling-mail/starling/internal/admin"
@@ -15,6 +16,7 @@ type fakePool struct {
 	servers []admin.UpstreamServer
 	moved   string
 	wait    admin.DrainWait
+	change  func(*admin.UserServer) // if set, it changes the result of ServerOf
 }
 
 func (p *fakePool) Servers(context.Context) (admin.Servers, error) {
@@ -22,7 +24,11 @@ func (p *fakePool) Servers(context.Context) (admin.Servers, error) {
 }
 
 func (p *fakePool) ServerOf(_ context.Context, user string) (admin.UserServer, error) {
-	return admin.UserServer{User: user, Upstream: "pool", Address: "a:993", Used: true, Moved: p.moved}, nil
+	found := admin.UserServer{User: user, Upstream: "pool", Address: "a:993", Used: true, Moved: p.moved, Configured: "pool"}
+	if p.change != nil {
+		p.change(&found)
+	}
+	return found, nil
 }
 
 func (p *fakePool) Move(_ context.Context, _, to string) (admin.Decided, error) {
@@ -64,7 +70,7 @@ func TestServers(t *testing.T) {
 	b.press("Use again").press("Use it again").sees("The backend is in use. These nodes will apply the change when they reconnect: n3.")
 	b.press("Take out of use").press("Take it out of use").sees("The backend is out of use.", "down")
 	b.get("/servers?user="+ada).sees("ada@example.org is logged in, or was a moment ago, on pool/a:993").press("Move", "server", "pool/b:993").sees("Move "+ada+" to pool/b:993?").press("Move the user").
-		sees("The user is moved.", "An administrator has chosen pool/b:993, but that backend is unreachable.")
+		sees("The user moves to pool/b:993 as soon as that is possible.", "An administrator has chosen pool/b:993, but that backend is unreachable.")
 	b.checkForms()
 	s.logs(t, root, "upstream move", ada, `"server":"pool/b:993"`)
 }
@@ -176,9 +182,50 @@ func TestDrainWaitPrecedesQuestion(t *testing.T) {
 
 func TestHangingServer(t *testing.T) {
 	full := []admin.ServerProblem{{Node: "n1", Service: "imap", State: admin.ServerFull}}
-	hanging := admin.UpstreamServer{State: "up", Hanging: true, UnansweredUsers: 2, Problems: full}
+	hanging := admin.UpstreamServer{State: "up", Hanging: true, UnansweredUsers: 2, WaitingUsers: []string{ada}, Problems: full}
 	_, b := onTwoServers(t, hanging, admin.UpstreamServer{State: "up"})
 	b.sees("pool/a:993 – hanging 2 users waiting for an answer").misses("is full")
+	b.sees("pool/a:993 hangs.", "Waiting "+ada+" and 1 more", `stop it with "kill -9"`)
 	b.press("Drain").sees("of 2 users. They stay there until it answers.")
 	b.get("/servers").press("Take out of use").sees("kill -9")
+}
+
+func TestHangOfLastServer(t *testing.T) {
+	_, b := onTwoServers(t, admin.UpstreamServer{State: "up", Hanging: true, Last: true}, admin.UpstreamServer{State: "down"})
+	b.sees("Repair the storage, and leave the backends alone").misses("kill -9")
+}
+
+func TestBackendsPageHasTheRemedies(t *testing.T) {
+	report := status.Report{
+		Backends: []status.Backend{{Name: "pool/a:993", State: "unreachable", Affected: []string{"lmtp"}}},
+		Problems: []status.Problem{
+			{Kind: status.BackendUnreachable, Severity: status.Critical, Subject: "pool/a:993", Text: "It is silent.", Remedy: "Wake it."},
+			{Kind: status.DiskLow, Severity: status.Warning, Subject: "/var", Text: "The disk is full."},
+		},
+	}
+	s := newSite(t, func(o *Options) {
+		o.Admin.Director = &fakePool{servers: []admin.UpstreamServer{{Upstream: "pool", Address: "a:993", State: "up"}}}
+		o.Nodes = func(context.Context) ([]Node, []string, error) { return []Node{{Name: "n1", Status: report}}, nil, nil }
+	})
+	b := newBrowser(t, s).logIn(root, rootPassword).sees("lmtp unreachable")
+	b.get("/servers").sees("lmtp unreachable", "It is silent.", "Remedy Wake it.").misses("The disk")
+}
+
+// TestOpenQuestionUndoesNoDecision: another administrator changes the state before the confirmation.
+func TestOpenQuestionUndoesNoDecision(t *testing.T) {
+	for _, c := range []struct{ seen, button, confirm, meanwhile, want string }{
+		{"up", "Drain", "Drain", "down", "down"},
+		{"up", "Drain", "Drain", "draining", "draining"},
+		{"draining", "Use again", "Use it again", "down", "down"},
+		{"up", "Take out of use", "Take it out of use", "draining", "down"},
+	} {
+		pool, b := onTwoServers(t, admin.UpstreamServer{State: c.seen}, admin.UpstreamServer{State: "up"})
+		b.press(c.button)
+		pool.servers[0].State = c.meanwhile
+		b.press(c.confirm)
+		isRefused := strings.Contains(b.text, "nothing was changed")
+		if got := pool.servers[0].State; got != c.want || isRefused != (c.meanwhile == "down") {
+			t.Errorf("%+v: the server is %s; refused: %v", c, got, isRefused)
+		}
+	}
 }

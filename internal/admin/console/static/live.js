@@ -36,6 +36,13 @@ function keepUnfolded(old, live) {
   }
 }
 
+// The result of a search lies outside of "live", between forms whose entries must stay.
+function updateFound(page) {
+  const old = document.getElementById('found');
+  const found = page.getElementById('found');
+  if (old && !old.isEqualNode(found)) old.replaceWith(found);
+}
+
 async function update() {
   const answer = await fetch(location.href, { headers: { 'X-Live': 'yes' }, signal: AbortSignal.timeout(answerLimit) });
   if (answer.redirected) { // the login has ended
@@ -52,6 +59,7 @@ async function update() {
   const isPaused = inUse(old, live);
   if (!isPaused) {
     old.replaceWith(live);
+    updateFound(page);
     shown = answered;
   }
   showPaused(isPaused);

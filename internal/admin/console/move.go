@@ -1,0 +1,85 @@
+package console
+
+import (
+	"slices"
+	"strings"
+
+	"github.com/starling-mail/starling/internal/admin"
+)
+
+// serverName returns the server of a user as UPSTREAM/ADDRESS.
+func serverName(u *admin.UserServer) string { return u.Upstream + "/" + u.Address }
+
+// isAt reports whether a user is at a backend, or at one of its servers.
+func isAt(u *admin.UserServer, target string) bool {
+	return target == u.Upstream || target == serverName(u)
+}
+
+// moveDetails describes the effect of the move in the form.
+func (v *request) moveDetails() (string, error) {
+	found, err := v.serverOf(v.field("user"))
+	if err != nil {
+		return "", err
+	}
+	target := v.field("server")
+	upstream, _, _ := strings.Cut(target, "/")
+	changesUpstream := upstream != found.Upstream
+	if target == "" {
+		changesUpstream = found.Moved != "" && found.Configured != found.Upstream
+	}
+	switch {
+	case changesUpstream:
+		return "No mail is copied. The user leaves the [[upstream]] " + found.Upstream + ", and then sees only the mail " +
+			"that the other backend already has. To take the mail along, use “imapd migrate”.", nil
+	case target == "":
+		return "While the user is logged in, the backend stays the same.", nil
+	case isAt(found, target):
+		return "The user is on this backend already.", nil
+	}
+
+	list, err := do(v, admin.ListServers{})
+	if err != nil {
+		return "", err
+	}
+	hangs := slices.ContainsFunc(list.Servers, func(s admin.UpstreamServer) bool {
+		return s.Upstream == found.Upstream && s.Address == found.Address && s.Hanging
+	})
+	switch {
+	case found.Unanswered || slices.Contains(found.UnansweredAt, serverName(found)):
+		return serverName(found) + " has not answered a mail or a command of the user. " + stopFirst + "the user is on another backend.", nil
+	case hangs:
+		return serverName(found) + " hangs, and has not answered mail or commands. " + stopFirst + "the user is on another backend.", nil
+	}
+	return "The mail programs of the user reconnect automatically.", nil
+}
+
+// moveUser carries out the move in the form, and says where the user is afterwards.
+func (v *request) moveUser() error {
+	user, target := v.field("user"), v.field("server")
+	before, err := v.serverOf(user)
+	if err != nil {
+		return err
+	}
+	decided, err := do(v, admin.MoveToServer{User: user, To: target})
+	v.audit("upstream move", user, err)
+	if err != nil {
+		return err
+	}
+
+	after, err := v.serverOf(user)
+	var text string
+	switch {
+	case err != nil, after.Upstream == "": // the page tells why
+		text = "Your choice is saved."
+	case serverName(after) != serverName(before):
+		text = "The user is moved to " + serverName(after) + "."
+	case target == "" || isAt(after, target):
+		text = "The user stays on " + serverName(after) + "."
+	default:
+		text = "The user moves to " + target + " as soon as that is possible."
+	}
+	if decided.Warning != "" {
+		text += " " + sentence(decided.Warning)
+	}
+	return v.back(v.origin(), notice{Text: text + unreached(decided), Wrong: decided.Warning != ""})
+}
