@@ -143,6 +143,9 @@ func (c *client) compareUser(u mailbox.User, err error, used logincheck.Used) *b
 // applyVerdict returns the BYE for a result of checkLogin, or nil. A connection that stays loses the
 // aliases that u does not have.
 func (c *client) applyVerdict(verdict logincheck.Verdict, u *mailbox.User) *byeError {
+	if verdict == logincheck.NewPassword && c.user.appPassword != nil {
+		return errAppPassword
+	}
 	why := byeOf(verdict)
 	if why == nil && c.dropAliases(u.Aliases) {
 		return errAlias

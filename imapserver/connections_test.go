@@ -295,19 +295,24 @@ func TestAppPasswordRevoked(t *testing.T) {
 	}
 	login, clients := h.shaped(), make(map[string]*client)
 	for _, hash := range []string{"own", "phone", "tablet"} {
-		clients[hash] = login(func(l *auth.Login) { l.Hash = hash })
+		clients[hash] = login(func(l *auth.Login) {
+			l.Hash = hash
+			if hash != "own" {
+				l.AppPassword = &mailbox.AppPassword{Name: hash, Hash: hash}
+			}
+		})
 	}
 	h.change(mailbox.UserChange{Password: new("new")})
 	clients["own"].ended("* BYE [EXPIRED] the password was changed")
 	h.change(mailbox.UserChange{RemoveAppPassword: new("phone")})
-	clients["phone"].ended("* BYE [EXPIRED] ")
+	clients["phone"].ended("* BYE [EXPIRED] this app password was revoked")
 	h.server.CompareUsers()
 	clients["tablet"].ok("NOOP")
 	if err := h.store.UpdateUser(t.Context(), "alice", mailbox.UserChange{RemoveAppPassword: new("tablet")}); err != nil {
 		t.Fatal(err)
 	}
 	h.server.CompareUsers()
-	clients["tablet"].ended("* BYE [EXPIRED] ")
+	clients["tablet"].ended("* BYE [EXPIRED] this app password was revoked")
 }
 
 func TestRenamed(t *testing.T) {
