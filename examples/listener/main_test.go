@@ -33,7 +33,7 @@ func TestReceiver(t *testing.T) {
 	account := mailbox.AccountID{1}
 	names.OnEvents([]mailbox.Event{{Kind: mailbox.EventCredentialsChanged, Account: account, Name: "ada"}})
 	send := func(key []byte, n int64) error {
-		h := webhook.New(webhook.Options{URL: srv.URL, Key: key, Names: names, Timeout: time.Minute})
+		h := webhook.New(webhook.Options{URL: srv.URL, Keys: [][]byte{key}, Names: names, Timeout: time.Minute})
 		defer h.Close()
 		return h.Handle(t.Context(), durable.Delivery{Events: []mailbox.Event{{Kind: mailbox.EventSubscribed, Account: account, Name: "news", Seq: n}}})
 	}

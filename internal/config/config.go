@@ -26,7 +26,8 @@ package config
 //	path:"yes"          a file or directory; a relative path begins in data_dir
 //	spaces:"yes"        a list whose items may contain spaces, see parseList
 //	empty:"widens"      env: and file: must yield a value, see emptyWidens
-//	secret:"yes"        see Exposed
+//	secret:"yes"        see Exposed; a reload applies it, see takeSecrets
+//	secret:"restart"    a secret that needs a restart
 //	kinds:"ldap http"   the kinds of tables that may have this key
 //	decides:"yes"       a number that the reference lists among the main settings
 //	deletes:"yes"       a time after which mail is deleted, see AmbiguousRetentions

@@ -61,8 +61,9 @@ type Webhook struct {
 	// the system's CAs are used.
 	CAFile string `toml:"ca_file" path:"yes" empty:"widens"`
 	// The key with which requests are signed, and which the receiver needs too. Generate one with
-	// `echo whsec_$(openssl rand -base64 32)`.
-	Secret string `toml:"secret" secret:"yes" required:"yes"` // see Key
+	// `echo whsec_$(openssl rand -base64 32)`. With several keys, separated by white space, each
+	// request has a signature for each key. See docs/guides/administration.md#change-a-secret.
+	Secret string `toml:"secret" secret:"yes" required:"yes"` // see Keys
 	// Additional HTTP headers for each request.
 	Headers []WebhookHeader `toml:"headers"`
 	// The kinds of events to send, such as `"messages.added"`, `"messages"` or `"mailbox.created"`.
@@ -77,8 +78,9 @@ type Webhook struct {
 	Describe bool `toml:"describe"`
 	// How long the receiver may take to answer a request.
 	Timeout time.Duration `toml:"timeout" default:"10s" min:"100ms" max:"10m"`
-	// Whether events wait for a receiver that is down, for up to `events.backlog`. Otherwise, each
-	// becomes a dead letter after `events.attempts`.
+	// Whether events wait for a receiver that is down, for up to `events.backlog`. That includes a
+	// receiver that answers 401 to all events. Otherwise, each becomes a dead letter after
+	// `events.attempts`.
 	WaitForReceiver bool `toml:"wait_for_receiver"`
 }
 
@@ -98,15 +100,24 @@ const (
 	maxSecret    = 64
 )
 
-// Key returns the key in Secret, with which the requests are signed.
-func (w *Webhook) Key() ([]byte, error) {
-	text, ok := strings.CutPrefix(w.Secret, secretPrefix)
-	key, err := base64.StdEncoding.DecodeString(text)
-	if !ok || err != nil || len(key) < minSecret || len(key) > maxSecret {
-		return nil, fmt.Errorf("allowed: %s and %d to %d random bytes in base64, as this prints: echo %[1]s$(openssl rand -base64 32)",
-			secretPrefix, minSecret, maxSecret)
+// Keys returns the keys in Secret. Each of them signs the requests.
+func (w *Webhook) Keys() (keys [][]byte, _ error) {
+	invalid := fmt.Errorf("allowed: %s and %d to %d random bytes in base64, as this prints: echo %[1]s$(openssl rand -base64 32)",
+		secretPrefix, minSecret, maxSecret)
+	// Only the prefix begins a key, because openssl breaks the line of a long one.
+	joined := strings.Join(strings.Fields(w.Secret), "")
+	texts, ok := strings.CutPrefix(joined, secretPrefix)
+	if !ok {
+		return nil, invalid
 	}
-	return key, nil
+	for text := range strings.SplitSeq(texts, secretPrefix) {
+		key, err := base64.StdEncoding.DecodeString(text)
+		if err != nil || len(key) < minSecret || len(key) > maxSecret {
+			return nil, invalid
+		}
+		keys = append(keys, key)
+	}
+	return keys, nil
 }
 
 // Wants reports whether the webhook gets the events of the user with this normalised name. The
@@ -132,7 +143,7 @@ func (d *decoder) checkWebhooks(c *Config) {
 		w, key := &c.Webhooks[i], fmt.Sprintf("webhook[%d]", i)
 		d.checkName(key+".name", w.Name, shortName, seen)
 		d.report(key+".url", checkURL(w.URL, w.Insecure))
-		_, err := w.Key()
+		_, err := w.Keys()
 		d.report(key+".secret", err)
 		for j, h := range w.Headers {
 			d.checkHeader(fmt.Sprintf("%s.headers[%d]", key, j), h)

@@ -26,8 +26,8 @@ func TestWebhook(t *testing.T) {
 			t.Errorf("%q is not wanted by a webhook without patterns", name)
 		}
 	}
-	if key, err := c.Webhooks[1].Key(); err != nil || len(key) != 32 {
-		t.Errorf("%d bytes, %v", len(key), err)
+	if keys, err := c.Webhooks[1].Keys(); err != nil || len(keys) != 1 || len(keys[0]) != 32 {
+		t.Errorf("%x, %v", keys, err)
 	}
 }
 

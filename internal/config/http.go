@@ -57,7 +57,7 @@ type ACME struct {
 	// ZeroSSL and Sectigo, show it in your account.
 	EABKeyID string `toml:"eab_kid"`
 	// The HMAC key that belongs to `eab_kid`.
-	EABHMACKey string `toml:"eab_hmac_key" secret:"yes"`
+	EABHMACKey string `toml:"eab_hmac_key" secret:"restart"`
 	// A PEM file with the CAs that are trusted to sign the certificate of the `directory` URL. If
 	// it is empty, the system's CAs are used.
 	CAFile string `toml:"ca_file" path:"yes" empty:"widens"`

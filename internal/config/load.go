@@ -69,9 +69,13 @@ func Reload(old, new *Config) (merged Config, reload, restart []string) {
 	restart = append(restart, keepCertificateKeys(old, &next)...)
 	var walk func(path string, a, b reflect.Value)
 	walk = func(path string, a, b reflect.Value) {
+		reload = append(reload, takeSecrets(path, a, b)...)
 		for f := range a.Type().Fields() {
 			key := join(path, f.Tag.Get("toml"))
 			x, y := a.FieldByIndex(f.Index), b.FieldByIndex(f.Index)
+			if hasKey(f) && !isSeparate(f) && x.Kind() == reflect.Slice {
+				reload = append(reload, takeListedSecrets(key, x, y)...)
+			}
 			switch {
 			case !hasKey(f):
 			case x.Kind() == reflect.Struct:

@@ -113,9 +113,8 @@ func TestReferenceDefaults(t *testing.T) {
 
 // TestReferenceReloads changes each key, and compares the outcome of a reload with the page.
 func TestReferenceReloads(t *testing.T) {
-	old := parseEveryTable(t)
 	for path, text := range referenceEntries(t) {
-		next := parseEveryTable(t)
+		old, next := parseEveryTable(t), parseEveryTable(t)
 		field := fieldAt(next, path)
 		switch field.Kind() {
 		case reflect.Struct:
@@ -123,7 +122,8 @@ func TestReferenceReloads(t *testing.T) {
 		case reflect.Slice:
 			field.Set(reflect.Append(field, reflect.Zero(field.Type().Elem())))
 		case reflect.String:
-			field.SetString(field.String() + "x")
+			fieldAt(old, path).SetString("password=" + field.String()) // a secret that appears needs a restart
+			field.SetString("password=" + field.String() + "x")
 		case reflect.Bool:
 			field.SetBool(!field.Bool())
 		default:

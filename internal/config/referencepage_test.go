@@ -244,7 +244,7 @@ func (w *referenceWriter) facts(s setting) {
 	if s.tag.Get("empty") != "" {
 		facts = append(facts, "An empty `env:` or `file:` is an error.")
 	}
-	if s.reloads {
+	if s.reloads || followsReload(s.tag) {
 		facts = append(facts, appliedByReload)
 	} else {
 		facts = append(facts, appliedByRestart)

@@ -6,7 +6,6 @@ import (
 	"fmt"
 	"io"
 	"net"
-	"net/http"
 	"net/netip"
 	"strings"
 
@@ -24,7 +23,7 @@ func (n *storeStage) newSources(c *config.Config) (*source.Set, error) {
 	if len(c.Auth.Sources) == 0 {
 		return nil, nil
 	}
-	list, err := authSources(c, func(name string) bool { return !n.proxy.Serves(name) }, n.names, n.hasher, n.log)
+	list, err := authSources(c, func(name string) bool { return !n.proxy.Serves(name) }, n.names, n.hasher, n.log, &n.secrets)
 	if err != nil {
 		return nil, err
 	}
@@ -43,7 +42,7 @@ func Sources(c *config.Config, names *auth.Normalizer, accounts source.Accounts)
 	if err != nil {
 		return nil, err
 	}
-	list, err := authSources(c, func(name string) bool { return c.Upstream(name) < 0 }, names, hashes, zerolog.Nop())
+	list, err := authSources(c, func(name string) bool { return c.Upstream(name) < 0 }, names, hashes, zerolog.Nop(), new(secretHolders))
 	if err != nil {
 		return nil, err
 	}
@@ -63,6 +62,7 @@ func authSources(
 	names *auth.Normalizer,
 	hasher *auth.Hasher,
 	log zerolog.Logger,
+	secrets *secretHolders,
 ) (list []*source.Source, err error) {
 	var faults []error
 	for i := range c.Auth.Sources {
@@ -72,6 +72,7 @@ func authSources(
 			faults = append(faults, fmt.Errorf("auth.source[%d].%w", i, err))
 			continue
 		}
+		secrets.addSource(s.Name, i, backend)
 		list = append(list, source.NewSource(source.SourceOptions{
 			Name:        s.Name,
 			Serves:      func(name string) bool { return !isByDomain(s) && isLocal(name) && s.Wants(name) },
@@ -143,10 +144,7 @@ func sourceBackend(
 			Log:    log.With().Str("source", s.Name).Logger(),
 		}), nil
 	}
-	headers := make(http.Header)
-	for _, h := range s.Headers {
-		headers.Add(h.Name, h.Value)
-	}
+	headers := httpHeader(s.Headers)
 	if s.Kind == config.SourceNginx {
 		return source.NewNginx(source.NginxOptions{
 			URL:          s.URL,

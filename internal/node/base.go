@@ -17,6 +17,7 @@ import (
 type base struct {
 	log       zerolog.Logger
 	config    atomic.Pointer[config.Config] // the effective configuration, which a reload replaces
+	secrets   secretHolders
 	bus       *eventbus.Bus
 	frontends frontend.Set // counts and drains the clients of all listeners, and records how they fare
 

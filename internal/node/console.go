@@ -4,13 +4,11 @@ import (
 	"context"
 	"crypto/tls"
 	"errors"
-	"fmt"
 	"net"
 	"net/netip"
 
 	"github.com/starling-mail/starling/internal/admin/console"
 	"github.com/starling-mail/starling/internal/auth"
-	"github.com/starling-mail/starling/internal/config"
 	"github.com/starling-mail/starling/mailbox"
 )
 
@@ -62,44 +60,6 @@ func (s *Server) serveConsole(ctx context.Context, ln net.Listener) error {
 		timeout:     o.Timeout,
 		answerDelay: c.Auth.ThrottleMax, // a login may have to wait after wrong passwords
 	})
-}
-
-// addOperator lets the administrator from the configuration log in to the console.
-func (s *Server) addOperator(ctx context.Context, c *config.Config, o *console.Options) (err error) {
-	u := operator{Admin: true}
-	u.Name, err = s.names.Normalize(c.Console.AdminUser)
-	if err != nil {
-		return fmt.Errorf("console.admin_user: %w", err)
-	}
-	u.Password, err = s.hasher.Hash(context.WithoutCancel(ctx), c.Console.AdminPassword)
-	if err != nil {
-		return fmt.Errorf("console.admin_password: %w", err)
-	}
-	o.Operator = (*mailbox.User)(&u)
-	o.Revoked = nil // no backend or source decides about this user
-	authenticator := auth.New(auth.Options{
-		Users:    u,
-		Names:    s.names,
-		Hasher:   s.hasher,
-		Throttle: s.throttleOptions(c),
-		SaltKey:  s.saltKey,
-		Log:      s.log,
-	})
-	s.operatorAuth.Store(authenticator)
-	o.Login = func(ctx context.Context, remote netip.Addr, user, password string) (auth.Login, error) {
-		return authenticator.Authenticate(ctx, remote, auth.Credentials{User: user, Password: password})
-	}
-	return nil
-}
-
-// An operator is an auth.Directory of one user.
-type operator mailbox.User
-
-func (o operator) User(_ context.Context, name string) (mailbox.User, error) {
-	if name != o.Name {
-		return mailbox.User{}, &mailbox.Error{Kind: mailbox.NonExistent, Op: "find the administrator"}
-	}
-	return mailbox.User(o), nil
 }
 
 // browserTLS returns a configuration with the server's certificates that asks browsers for no

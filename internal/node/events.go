@@ -6,7 +6,6 @@ import (
 	"errors"
 	"fmt"
 	"math/rand/v2"
-	"net/http"
 	"net/netip"
 	"sync"
 	"time"
@@ -69,9 +68,10 @@ func newEventStage(previous *clusterStage, c *config.Config) (*eventStage, error
 			RetryMax:  c.Events.RetryMax,
 		}, c.Store.Kind),
 	}
-	for _, o := range hookOptions {
+	for i, o := range hookOptions {
 		o.Names = n.hookNames
 		n.hooks = append(n.hooks, webhook.New(o))
+		n.secrets.addWebhook(c.Webhooks[i].Name, i, n.hooks[i])
 	}
 
 	needsNames := len(n.hooks) > 0 || n.push != nil || n.ownListeners
@@ -199,17 +199,13 @@ func webhookOptions(c *config.Config) (list []webhook.Options, err error) {
 	var faults []error
 	for i := range c.Webhooks {
 		w := &c.Webhooks[i]
-		key, keyErr := w.Key()
+		keys, keyErr := w.Keys()
 		roots, rootsErr := cafile.Load(w.CAFile)
 		faults = append(faults, keyErr, atKey(fmt.Sprintf("webhook[%d].ca_file", i), rootsErr))
-		headers := make(http.Header)
-		for _, h := range w.Headers {
-			headers.Add(h.Name, h.Value)
-		}
 		list = append(list, webhook.Options{
 			URL:         w.URL,
-			Key:         key,
-			Headers:     headers,
+			Keys:        keys,
+			Headers:     httpHeader(w.Headers),
 			Timeout:     w.Timeout,
 			Wait:        w.WaitForReceiver,
 			Connections: c.Events.Workers,

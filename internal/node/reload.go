@@ -57,6 +57,7 @@ func (s *Server) reload() {
 	if s.member != nil {
 		s.member.SetJoin(joinList(&merged.Cluster))
 	}
+	s.reloadSecrets(&merged) // last, because it may wait for other servers
 	s.log.Info().Str("keys", strings.Join(taken, " ")).Msg("the configuration is reloaded")
 	if len(restart) > 0 {
 		s.log.Warn().Str("keys", strings.Join(restart, " ")).Msg("these changes need a restart")

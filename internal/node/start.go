@@ -81,6 +81,7 @@ func Start(ctx context.Context, c *config.Config, o Options) (_ *Server, err err
 	if err != nil {
 		return nil, err
 	}
+	b.secrets.addIntrospection(tokens)
 
 	// Health checks are answered from here on: waiting for the store, or migrating its schema, must
 	// not look like a hanging process. A taken port is ignored here: if another server runs, "the

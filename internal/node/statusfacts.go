@@ -32,7 +32,7 @@ func (s *Server) gatherFacts(stored storedFacts) *status.Facts {
 	backup := s.local.BackupState()
 	f := &status.Facts{
 		Time:         time.Now(),
-		Hazards:      slices.Concat(s.hazards(), s.eventQueueHazards(stored.queueError), s.certs.Hazards(), s.eventListeners.Hazards()),
+		Hazards:      slices.Concat(s.hazards(), s.secretHazards(), s.eventQueueHazards(stored.queueError), s.certs.Hazards(), s.eventListeners.Hazards()),
 		Node:         s.displayName(),
 		Started:      s.started,
 		NotReady:     s.state(),

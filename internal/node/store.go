@@ -85,6 +85,7 @@ func newStoreStage(b *base, c *config.Config, open func() (localStore, error)) (
 	if err != nil {
 		return nil, errors.Join(err, n.close(context.Background()))
 	}
+	n.secrets.addOpenSearch(n.openSearch)
 	return n, nil
 }
 

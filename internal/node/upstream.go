@@ -45,6 +45,7 @@ func (n *clusterStage) openUpstreams(c *config.Config, peers election.Peers) err
 	o.Log = n.log
 	n.recorder, o.Publish = n.recordUpstreams(c)
 	n.upstreams = upstream.Open(o)
+	n.proxy.SetMasters(c)
 	n.proxy.Attach(n.upstreams, n.director)
 	n.director.Configure(n.directorSettings(c))
 
@@ -146,6 +147,7 @@ func (n *Node) reloadUpstreams(c *config.Config) error {
 	if err != nil {
 		return err
 	}
+	n.proxy.SetMasters(c)
 	old := n.config.Swap(c)
 	n.upstreams.SetServers(o.Servers)
 	n.proxy.Relays().EndOutdated()

@@ -13,7 +13,6 @@ import (
 	"github.com/starling-mail/starling/internal/proxy/connpool"
 	"github.com/starling-mail/starling/internal/proxy/imapclient"
 	"github.com/starling-mail/starling/internal/proxy/loginroute"
-	"github.com/starling-mail/starling/internal/proxy/upstream"
 	"github.com/starling-mail/starling/mailbox"
 )
 
@@ -104,6 +103,9 @@ func (p *Proxy) accountAt(ctx context.Context, u *config.Upstream, l Login) (*Ro
 	}
 	withMaster := usesMasterBridge(u, l)
 	loginRules := rules(u, l.Protocol)
+	if u.Login == config.LoginMaster {
+		loginRules.Master = func(loginName string) imapclient.Auth { return p.rotatingMaster(u, loginName) }
+	}
 	if withGrant || withMaster { // an app password belongs to the whole normalised name
 		l.User = l.Name
 		loginRules.Identities = false
@@ -152,19 +154,12 @@ func (p *Proxy) accountAt(ctx context.Context, u *config.Upstream, l Login) (*Ro
 	return r, nil
 }
 
-// rules returns the rules of a backend for the logins or deliveries of a protocol.
+// rules returns the rules of a backend for the logins or deliveries of a protocol, without Master.
 func rules(u *config.Upstream, protocol string) loginroute.Rules {
 	r := loginroute.Rules{Identities: u.Identities, StripDomain: u.StripDomain, ManyServers: manyServers(u)}
 	// An address may contain the separator, and so may the name for which an app password was issued.
 	if protocol != protocolLMTP && u.Login != config.LoginOAuth {
 		r.MasterSeparator = u.MasterSeparator
-	}
-	if u.Login == config.LoginMaster {
-		master := upstream.Master{User: u.MasterUser, Password: u.MasterPassword}
-		if u.MasterStyle == config.MasterSeparator {
-			master.Separator = u.MasterSeparator
-		}
-		r.Master = master.Auth
 	}
 	return r
 }

@@ -97,7 +97,7 @@ func (p *Proxy) observeIMAP(u *config.Upstream) func(address string) imapclient.
 	return func(address string) imapclient.Observer {
 		server := p.health.Server(u.Name, address)
 		server.Connecting(health.IMAP)
-		return &imapObserver{proxy: p, upstream: u, server: server, session: server.NewSession()}
+		return &imapObserver{proxy: p, upstream: p.renewed(u), server: server, session: server.NewSession()}
 	}
 }
 

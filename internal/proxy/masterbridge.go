@@ -56,7 +56,7 @@ var ErrMasterUnchecked = errors.New("the backend may admit its master user for l
 // MasterProbe returns a login of a backend's master user for a made-up user, in the domain of a login name.
 func MasterProbe(u *config.Upstream, loginName string) WrongLogin {
 	name := passwordprobe.Name(domainOf(loginName))
-	return WrongLogin{User: name, master: new(rules(u, auth.ProtocolIMAP).Master(name))}
+	return WrongLogin{User: name, master: new(masterAuth(u, name, u.MasterPassword))}
 }
 
 // MasterProbeError returns nil if the result of a MasterProbe shows that the server checks the user too.
@@ -111,6 +111,16 @@ func (m *masterProbes) latest(server string) masterProbeResult {
 	return result
 }
 
+// forgetFailures makes the next login repeat the probes of a backend that have failed.
+func (m *masterProbes) forgetFailures(upstream string) {
+	for server, value := range m.results.Range {
+		result := value.(masterProbeResult)
+		if result.upstream == upstream && result.err != nil {
+			m.results.Delete(server)
+		}
+	}
+}
+
 // confirmMaster is confirmLogin for a client with an app password. The error is temporary.
 func (p *Proxy) confirmMaster(ctx context.Context, r *Route) error {
 	server := r.Upstream.Name + "/" + r.Address
@@ -119,8 +129,10 @@ func (p *Proxy) confirmMaster(ctx context.Context, r *Route) error {
 		if result.isValid() { // another login has just been faster
 			return nil, result.err
 		}
+		login := MasterProbe(r.Upstream, r.LoginName)
+		login.master = new(p.rotatingMaster(r.Upstream, login.User))
 		// Other clients wait for the answer too.
-		answer := p.tryWrong(context.WithoutCancel(ctx), r, auth.ProtocolIMAP, MasterProbe(r.Upstream, r.LoginName))
+		answer := p.tryWrong(context.WithoutCancel(ctx), r, auth.ProtocolIMAP, login)
 		result = masterProbeResult{upstream: r.Upstream.Name, err: MasterProbeError(answer), at: time.Now()}
 		p.masters.results.Store(server, result)
 		return nil, result.err

@@ -29,6 +29,7 @@ func revision(u config.Upstream) string {
 	u.Submission = ""
 	u.LMTP = ""
 	u.ProbePasswords = false
+	u.MasterPassword = ""            // see rotatingMaster
 	u.OAuth = config.UpstreamOAuth{} // each request to the provider has the present settings
 
 	// A reload applies these through renewed.
@@ -80,7 +81,6 @@ func relayedSettings(u config.Upstream) config.Upstream {
 
 	// Each login has the present master user. It logs in for a client only after a lookup, or
 	// for an app password.
-	u.MasterPassword = ""
 	if u.Lookup == "" && u.Login != config.LoginOAuth && !u.MasterAppPasswords() {
 		u.Login = ""
 		u.MasterUser = ""

@@ -72,6 +72,8 @@ type Proxy struct {
 	kicks    recentKicks
 	health   health.Monitor
 	checks   singleflight.Group // see checkService
+
+	masterPasswords masterPasswords
 }
 
 // New returns a Proxy. Until Attach it only answers questions, and its routes into pools have no server.

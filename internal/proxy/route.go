@@ -172,6 +172,7 @@ func (p *Proxy) follow(ctx context.Context, l Login, connect func(*Route) error)
 	r.connected(l.Protocol)
 	r.served()
 	p.named.add(r, l.Protocol)
+	p.rememberUser(r, l)
 	return r, nil
 }
 

@@ -9,6 +9,7 @@ import (
 
 	"github.com/starling-mail/starling/internal/auth"
 	"github.com/starling-mail/starling/internal/auth/source"
+	"github.com/starling-mail/starling/internal/base/secret"
 	"github.com/starling-mail/starling/internal/config"
 	"github.com/starling-mail/starling/internal/proxy/imapclient"
 	"github.com/starling-mail/starling/internal/proxy/passthrough"
@@ -125,11 +126,18 @@ func (p *Proxy) connectRoute(ctx context.Context, r *Route, l Login, connect pas
 	if r.Own.Source() != nil {
 		return t, p.connectWithGrant(ctx, r, l.Protocol, t, logIn)
 	}
-	asMaster, err := p.setTargetCredentials(ctx, t, r, l)
+	credentials, asMaster, err := p.targetCredentials(ctx, t, r, l)
 	if err != nil {
 		return nil, err
 	}
-	err = logIn()
+	if _, _, expressible := credentials.SASL(); !expressible {
+		return nil, auth.ErrCredentials // no user has a name or a password with such a character
+	}
+	err = credentials.Present(ctx, r.Address, func(a imapclient.Auth) (secret.Verdict, error) {
+		t.Mechanism, t.Initial, _ = a.SASL()
+		err := logIn()
+		return secret.Judge(err, func(err error) bool { return errors.Is(err, auth.ErrCredentials) }), err
+	})
 	if err == nil && !asMaster {
 		err = p.confirmLogin(ctx, r, l, l.Protocol)
 	}
@@ -141,9 +149,14 @@ func (p *Proxy) connectRoute(ctx context.Context, r *Route, l Login, connect pas
 	return t, err
 }
 
-// setTargetCredentials gives t the credentials for the server. Those of the master user are used only
-// after the client's own have been verified.
-func (p *Proxy) setTargetCredentials(ctx context.Context, t *passthrough.Target, r *Route, l Login) (asMaster bool, err error) {
+// targetCredentials returns the credentials for the server, and sets t.Verify. Those of the master user
+// are used only after the client's own have been verified.
+func (p *Proxy) targetCredentials(
+	ctx context.Context,
+	t *passthrough.Target,
+	r *Route,
+	l Login,
+) (_ imapclient.Auth, asMaster bool, _ error) {
 	service, _ := serviceOf(r.Upstream, l.Protocol) // Route has reported any error
 	hasToken := l.Mechanism != ""                   // the service may not accept tokens
 	separateHost := service.host != ""              // such a host may know only the master user
@@ -151,7 +164,7 @@ func (p *Proxy) setTargetCredentials(ctx context.Context, t *passthrough.Target,
 	verified := r.Verified
 	if prefersMaster && !verified {
 		if err := p.verifyOnly(ctx, l); err != nil {
-			return false, err
+			return imapclient.Auth{}, false, err
 		}
 		verified = true
 	}
@@ -160,17 +173,10 @@ func (p *Proxy) setTargetCredentials(ctx context.Context, t *passthrough.Target,
 		// the user's name, by XCLIENT, so the passthrough then calls Verify first.
 		t.Verify = func(ctx context.Context) error { return p.verifyOnly(ctx, l) }
 	}
-	credentials := r.Own
-	asMaster = verified && r.Master != nil
-	if asMaster {
-		credentials = *r.Master
+	if verified && r.Master != nil {
+		return *r.Master, true, nil
 	}
-	var expressible bool
-	t.Mechanism, t.Initial, expressible = credentials.SASL()
-	if !expressible {
-		return false, auth.ErrCredentials // no user has a name or a password with such a character
-	}
-	return asMaster, nil
+	return r.Own, false, nil
 }
 
 // Check is an auth.Verifier for mail servers that only ask whether a user may send mail.

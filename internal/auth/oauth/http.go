@@ -20,13 +20,21 @@ func get(client *http.Client, request *http.Request, into any) error {
 	}
 	defer answer.Body.Close()
 	if answer.StatusCode != http.StatusOK {
-		return fmt.Errorf("%s answers %s", request.URL.Redacted(), answer.Status)
+		return &statusError{url: request.URL.Redacted(), status: answer.Status, code: answer.StatusCode}
 	}
 	if err := json.NewDecoder(io.LimitReader(answer.Body, maxAnswer)).Decode(into); err != nil {
 		return fmt.Errorf("%s does not answer with JSON: %w", request.URL.Redacted(), err)
 	}
 	return nil
 }
+
+// A statusError is an answer with another status than 200.
+type statusError struct {
+	url, status string
+	code        int
+}
+
+func (e *statusError) Error() string { return e.url + " answers " + e.status }
 
 // secure reports whether nobody on the network can read or change the answers from a URL: it begins
 // with https, or belongs to this machine.

@@ -2,12 +2,17 @@ package oauth
 
 import (
 	"context"
+	"crypto/rand"
 	"crypto/sha256"
 	"encoding/json"
+	"errors"
 	"fmt"
 	"net/http"
 	"net/url"
+	"slices"
 	"strings"
+
+	"github.com/starling-mail/starling/internal/base/secret"
 )
 
 // introspect asks the provider about a token. It returns the answer, or nil if the token is
@@ -17,6 +22,39 @@ func (v *Verifier) introspect(ctx context.Context, token string) ([]byte, error)
 	if answer, ok := v.cache.Get(key); ok {
 		return answer, nil
 	}
+	var answer []byte
+	err := v.secret.Use(ctx, func(clientSecret string) (_ secret.Verdict, err error) {
+		answer, err = v.ask(ctx, clientSecret, token)
+		return secret.Judge(err, rejectsClient), err
+	})
+	if err != nil {
+		return nil, err
+	}
+	v.cache.Put(key, answer)
+	return answer, nil
+}
+
+// ChangeSecret replaces Options.ClientSecret; see package secret. The trial asks about a made-up token.
+func (v *Verifier) ChangeSecret(ctx context.Context, clientSecret string) secret.Outcome {
+	if v.o.Introspection == "" {
+		return func() error { return nil }
+	}
+	return v.secret.Change(clientSecret, func(clientSecret string) (secret.Verdict, error) {
+		_, err := v.ask(ctx, clientSecret, rand.Text())
+		return secret.Judge(err, rejectsClient), err
+	})
+}
+
+// rejectsClient reports whether the provider has refused the node's credentials. RFC 7662 prescribes
+// 401, but providers also use the statuses of their other endpoints.
+func rejectsClient(err error) bool {
+	refusal, ok := errors.AsType[*statusError](err)
+	statuses := []int{http.StatusBadRequest, http.StatusUnauthorized, http.StatusForbidden}
+	return ok && slices.Contains(statuses, refusal.code)
+}
+
+// ask is introspect without the cache.
+func (v *Verifier) ask(ctx context.Context, clientSecret, token string) ([]byte, error) {
 	form := url.Values{"token": {token}, "token_type_hint": {"access_token"}}
 	request, err := http.NewRequestWithContext(ctx, http.MethodPost, v.o.Introspection, strings.NewReader(form.Encode()))
 	if err != nil {
@@ -24,7 +62,7 @@ func (v *Verifier) introspect(ctx context.Context, token string) ([]byte, error)
 	}
 	request.Header.Set("Content-Type", "application/x-www-form-urlencoded")
 	request.Header.Set("Accept", "application/json")
-	request.SetBasicAuth(url.QueryEscape(v.o.ClientID), url.QueryEscape(v.o.ClientSecret)) // encoded by RFC 6749
+	request.SetBasicAuth(url.QueryEscape(v.o.ClientID), url.QueryEscape(clientSecret)) // encoded by RFC 6749
 	var answer json.RawMessage
 	if err := get(v.o.Client, request, &answer); err != nil {
 		return nil, fmt.Errorf("introspection: %w", err)
@@ -36,9 +74,8 @@ func (v *Verifier) introspect(ctx context.Context, token string) ([]byte, error)
 		return nil, fmt.Errorf("introspection: the answer of %s does not tell whether the token is active", request.URL.Redacted())
 	}
 	if !*state.Active {
-		answer = nil
+		return nil, nil
 	}
-	v.cache.Put(key, answer)
 	return answer, nil
 }
 

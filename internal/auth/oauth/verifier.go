@@ -14,6 +14,7 @@ import (
 
 	"github.com/starling-mail/starling/internal/auth"
 	"github.com/starling-mail/starling/internal/base/lru"
+	"github.com/starling-mail/starling/internal/base/secret"
 	"github.com/starling-mail/starling/mailbox"
 )
 
@@ -49,8 +50,9 @@ type Options struct {
 
 // A Verifier verifies tokens. Any number of goroutines may use it.
 type Verifier struct {
-	o    Options
-	keys *keys // nil with introspection
+	o      Options
+	secret *secret.Value[string] // of the client
+	keys   *keys                 // nil with introspection
 	// cache has the latest answers to introspections, by the hash of the token; nil for an invalid token.
 	// It saves requests, because a mail client opens several connections with the same token.
 	cache lru.Expiring[[sha256.Size]byte, []byte]
@@ -63,6 +65,7 @@ func New(o Options) *Verifier {
 	client.CheckRedirect = func(*http.Request, []*http.Request) error { return http.ErrUseLastResponse }
 	o.Client = &client
 	v := &Verifier{o: o, cache: lru.Expiring[[sha256.Size]byte, []byte]{Life: o.CacheLife, Max: maxCached}}
+	v.secret = secret.New(o.ClientSecret)
 	if o.Introspection == "" {
 		v.keys = newKeys(o.Issuer, o.Client)
 	}

@@ -12,6 +12,7 @@ import (
 	"maps"
 	"net/http"
 
+	"github.com/starling-mail/starling/internal/base/secret"
 	"github.com/starling-mail/starling/internal/network/httpclient"
 )
 
@@ -29,14 +30,29 @@ type HTTPOptions struct {
 // An HTTP is a Backend for web services. It sends a question as a JSON object by POST. Only an answer
 // with "success": true counts, because maintenance pages and failing scripts have status 200 too.
 type HTTP struct {
-	o      HTTPOptions
-	client *http.Client
+	o       HTTPOptions
+	client  *http.Client
+	headers *secret.Value[http.Header]
 }
 
 var _ Finder = (*HTTP)(nil)
 
 // NewHTTP returns an HTTP.
-func NewHTTP(o HTTPOptions) *HTTP { return &HTTP{o: o, client: newClient(o.Roots, o.RenewedRoots)} }
+func NewHTTP(o HTTPOptions) *HTTP {
+	return &HTTP{o: o, client: newClient(o.Roots, o.RenewedRoots), headers: newHeaders(o.Headers)}
+}
+
+// ChangeHeaders replaces HTTPOptions.Headers; see package secret. Without a LookupURL, the next login
+// is the trial.
+func (h *HTTP) ChangeHeaders(ctx context.Context, headers http.Header) secret.Outcome {
+	h.headers.Propose(headers)
+	if h.o.LookupURL != "" {
+		h.headers.Try(func(headers http.Header) (secret.Verdict, error) {
+			return h.ask(ctx, headers, question{User: madeUpUser().User})
+		})
+	}
+	return h.headers.Failure
+}
 
 // newClient returns a client for services that receive passwords. These are for one URL only, so
 // the client uses no proxy and follows no redirect.
@@ -70,29 +86,20 @@ func (h *HTTP) Lookup(ctx context.Context, user string) (string, error) {
 // Find implements Finder. The service may decide by the client's address, so its answer to a
 // password is valid only there.
 func (h *HTTP) Find(ctx context.Context, l Login) (e Entry, err error) {
-	if l.Password == "" {
-		if h.o.LookupURL == "" {
-			return e, ErrNoLookup
-		}
-		success, err := h.ask(ctx, h.o.LookupURL, question{User: l.User}, http.StatusNotFound, ErrUnknown)
-		if err == nil && !success { // a script may say that of its own failure, and mail would bounce
-			err = errLookupFailed
-		}
-		return e, err
+	if l.Password == "" && h.o.LookupURL == "" {
+		return e, ErrNoLookup
 	}
 	q := question{User: l.User, Password: l.Password}
-	if l.Remote.IsValid() {
+	if l.Password != "" && l.Remote.IsValid() {
 		q.Address = l.Remote.WithZone("").String()
 	}
-	success, err := h.ask(ctx, h.o.URL, q, http.StatusUnauthorized, ErrRefused)
-	if err != nil {
-		return e, err
+	err = h.headers.Use(ctx, func(headers http.Header) (secret.Verdict, error) {
+		return h.ask(ctx, headers, q)
+	})
+	if err == nil && l.Password != "" {
+		e.From = only(l.Remote)
 	}
-	if !success {
-		return e, ErrRefused
-	}
-	e.From = only(l.Remote)
-	return e, nil
+	return e, err
 }
 
 // Close implements Backend.
@@ -119,27 +126,54 @@ func parseSuccess(body []byte) (bool, error) {
 	return success == "true", nil
 }
 
-// ask sends a question, and returns the field "success" of the answer. If the answer has the status
-// no, the error is refusal.
-func (h *HTTP) ask(ctx context.Context, address string, q question, no int, refusal error) (success bool, err error) {
+// ask sends a question, which is a lookup if it has no password. The error is nil if the answer is
+// a success. The verdict concerns the headers.
+func (h *HTTP) ask(ctx context.Context, headers http.Header, q question) (secret.Verdict, error) {
+	isLookup := q.Password == ""
+	address := h.o.URL
+	if isLookup {
+		address = h.o.LookupURL
+	}
 	body, _ := json.Marshal(q) // never fails for texts
 	r, err := http.NewRequestWithContext(ctx, http.MethodPost, address, bytes.NewReader(body))
 	if err != nil {
-		return false, cause(err)
+		return secret.Unknown, cause(err)
 	}
-	maps.Copy(r.Header, h.o.Headers)
+	maps.Copy(r.Header, headers)
 	r.Header.Set("Content-Type", "application/json")
 	r.Header.Set("User-Agent", h.o.UserAgent)
 	answer, content, err := send(h.client, r)
+	if err != nil {
+		return secret.Unknown, err
+	}
+	status := answer.StatusCode
+	switch {
+	case status == http.StatusOK:
+		return judgeBody(content, isLookup)
+	case status == http.StatusNotFound && isLookup:
+		return secret.Accepted, ErrUnknown
+	case status == http.StatusUnauthorized && !isLookup:
+		return secret.Ambiguous, ErrRefused
+	}
+	err = fmt.Errorf("unexpected status %d %s", status, http.StatusText(status))
+	if rejectsHeaders(status) {
+		return secret.Rejected, err
+	}
+	return secret.Unknown, err
+}
+
+// judgeBody returns the result of ask for an answer with status 200.
+func judgeBody(body []byte, isLookup bool) (secret.Verdict, error) {
+	success, err := parseSuccess(body)
 	switch {
 	case err != nil:
-		return false, err
-	case answer.StatusCode == http.StatusOK:
-		return parseSuccess(content)
-	case answer.StatusCode == no:
-		return false, refusal
+		return secret.Unknown, err
+	case success:
+		return secret.Accepted, nil
+	case isLookup: // a script may say that of its own failure, and mail would bounce
+		return secret.Rejected, errLookupFailed
 	}
-	return false, fmt.Errorf("unexpected status %d %s", answer.StatusCode, http.StatusText(answer.StatusCode))
+	return secret.Ambiguous, ErrRefused
 }
 
 // maxBody is the number of bytes that are read of an answer's body.

@@ -1,6 +1,7 @@
 package source
 
 import (
+	"cmp"
 	"context"
 	"crypto/tls"
 	"crypto/x509"
@@ -14,6 +15,7 @@ import (
 	"github.com/go-ldap/ldap/v3"
 
 	"github.com/starling-mail/starling/internal/auth"
+	"github.com/starling-mail/starling/internal/base/secret"
 )
 
 // LDAPOptions configure an LDAP directory. There are two ways to find a user: a search with Base
@@ -52,7 +54,8 @@ type PlaceAttributes struct{ Host, Port, TLS, User string }
 // user.
 type LDAP struct {
 	o         LDAPOptions
-	preferred atomic.Int32 // index of the URL that worked last
+	password  *secret.Value[string] // for searches
+	preferred atomic.Int32          // index of the URL that worked last
 
 	mu   sync.Mutex
 	idle []*ldapConn
@@ -62,6 +65,7 @@ var _ Finder = (*LDAP)(nil)
 
 // NewLDAP returns an LDAP. It does not connect yet.
 func NewLDAP(o LDAPOptions) (*LDAP, error) {
+	d := &LDAP{o: o, password: secret.New(o.BindPassword)}
 	if o.UserDN != "" {
 		if err := checkTemplate(o.UserDN); err != nil {
 			return nil, fmt.Errorf("user_dn: %w", err)
@@ -69,7 +73,7 @@ func NewLDAP(o LDAPOptions) (*LDAP, error) {
 		if _, err := ldap.ParseDN(fill(o.UserDN, sample, ldap.EscapeDN)); err != nil {
 			return nil, fmt.Errorf("user_dn: %w", err)
 		}
-		return &LDAP{o: o}, nil
+		return d, nil
 	}
 	if err := o.checkFilter(); err != nil {
 		return nil, fmt.Errorf("filter: %w", err)
@@ -80,7 +84,7 @@ func NewLDAP(o LDAPOptions) (*LDAP, error) {
 	if _, err := ldap.ParseDN(o.Base); err != nil {
 		return nil, fmt.Errorf("base: %w", err)
 	}
-	return &LDAP{o: o}, nil
+	return d, nil
 }
 
 // sample is a login with which templates are tried.
@@ -104,7 +108,7 @@ func (d *LDAP) Find(ctx context.Context, l Login) (e Entry, err error) {
 		if d.o.UserDN != "" {
 			e, err = d.findByDN(c, l)
 		} else {
-			e, err = d.findBySearch(c, l)
+			e, err = d.findBySearch(ctx, c, l)
 		}
 		return err
 	})
@@ -128,8 +132,8 @@ func (d *LDAP) findByDN(c *ldapConn, l Login) (Entry, error) {
 }
 
 // findBySearch searches the user's entry, and binds with its DN if the login has a password.
-func (d *LDAP) findBySearch(c *ldapConn, l Login) (Entry, error) {
-	if err := d.bindForSearch(c); err != nil {
+func (d *LDAP) findBySearch(ctx context.Context, c *ldapConn, l Login) (Entry, error) {
+	if err := d.bindForSearch(ctx, c); err != nil {
 		return Entry{}, err
 	}
 	withoutPassword := Login{User: l.User, Protocol: l.Protocol, Delivery: l.Delivery}
@@ -160,13 +164,44 @@ func (d *LDAP) closeIdle() {
 }
 
 // bindForSearch binds with the credentials for searches, unless c is bound with them already.
-func (d *LDAP) bindForSearch(c *ldapConn) error {
+func (d *LDAP) bindForSearch(ctx context.Context, c *ldapConn) error {
 	if c.boundForSearch {
 		return nil
 	}
+	return d.password.Use(ctx, func(password string) (secret.Verdict, error) {
+		err := d.bindWith(c, password)
+		return secret.Judge(err, rejectsBind), err
+	})
+}
+
+// ChangePassword replaces LDAPOptions.BindPassword; see package secret.
+func (d *LDAP) ChangePassword(ctx context.Context, password string) secret.Outcome {
+	return d.password.Change(password, func(password string) (secret.Verdict, error) {
+		var rejection error
+		err := d.use(ctx, func(c *ldapConn) error {
+			err := d.bindWith(c, password)
+			if rejectsBind(err) {
+				rejection = err
+				return nil // otherwise each further server would count a failed login
+			}
+			return err
+		})
+		err = cmp.Or(rejection, err)
+		return secret.Judge(err, rejectsBind), err
+	})
+}
+
+func rejectsBind(err error) bool {
+	refusal, ok := errors.AsType[*ldap.Error](err)
+	return ok && refusal.ResultCode == ldap.LDAPResultInvalidCredentials
+}
+
+// bindWith binds as LDAPOptions.BindDN.
+func (d *LDAP) bindWith(c *ldapConn, password string) error {
+	c.boundForSearch = false // a failed bind leaves the connection anonymous
 	_, err := c.SimpleBind(&ldap.SimpleBindRequest{
 		Username:           d.o.BindDN,
-		Password:           d.o.BindPassword,
+		Password:           password,
 		AllowEmptyPassword: d.o.BindDN == "",
 	})
 	if err != nil {

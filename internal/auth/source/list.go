@@ -59,7 +59,7 @@ const ldapPage = 250
 
 func (d *LDAP) list(ctx context.Context, filter string) (names []string, err error) {
 	err = d.use(ctx, func(c *ldapConn) error {
-		if err := d.bindForSearch(c); err != nil {
+		if err := d.bindForSearch(ctx, c); err != nil {
 			return err
 		}
 		names = nil // of another server

@@ -3,7 +3,6 @@ package source
 import (
 	"cmp"
 	"crypto/tls"
-	"database/sql"
 	"errors"
 	"fmt"
 	"net"
@@ -15,18 +14,18 @@ import (
 	"github.com/starling-mail/starling/internal/network/cafile"
 )
 
-// openMySQL returns a MySQL or MariaDB database. It does not connect yet. Errors do not contain the
-// password.
-func openMySQL(dsn string) (*sql.DB, error) {
+func isMySQL(dsn string) bool {
+	return strings.HasPrefix(dsn, "mysql:") || strings.HasPrefix(dsn, "mariadb:")
+}
+
+// mysqlLogin is parseLogin for MySQL and MariaDB.
+func mysqlLogin(dsn string) (sqlLogin, error) {
 	c, err := mysqlConfig(dsn)
 	if err != nil {
-		return nil, err
+		return sqlLogin{}, err
 	}
 	connector, err := mysql.NewConnector(c)
-	if err != nil {
-		return nil, err
-	}
-	return sql.OpenDB(connector), nil
+	return sqlLogin{dsn: dsn, roots: rootsOf(c.TLS), connector: connector}, err
 }
 
 // mysqlConfig reads a URL such as mysql://user:password@host/database?ssl-mode=VERIFY_IDENTITY. The
@@ -105,7 +104,22 @@ const (
 	mixOfManyCollations  = 1271
 	incorrectStringValue = 1366 // for the parameter of a stored routine
 	impossibleConversion = 3988 // MySQL 8
+
+	databaseDenied         = 1044
+	accessDenied           = 1045
+	accessDeniedNoPassword = 1698
+	mysqlAccountLocked     = 3118
+	mariaDBAccountLocked   = 4151
 )
+
+// deniesAccess reports whether a server has refused the user or the password.
+func deniesAccess(err *mysql.MySQLError) bool {
+	switch err.Number {
+	case databaseDenied, accessDenied, accessDeniedNoPassword, mysqlAccountLocked, mariaDBAccountLocked:
+		return true
+	}
+	return false
+}
 
 // isCharsetError reports whether MySQL or MariaDB could not convert a value to a character set.
 func isCharsetError(err error) bool {

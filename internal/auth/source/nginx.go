@@ -15,6 +15,7 @@ import (
 	"github.com/starling-mail/starling/internal/auth"
 	"github.com/starling-mail/starling/internal/base/lazy"
 	"github.com/starling-mail/starling/internal/base/pause"
+	"github.com/starling-mail/starling/internal/base/secret"
 )
 
 // NginxOptions configure a web service that speaks the protocol of nginx's directive auth_http.
@@ -35,14 +36,23 @@ type NginxOptions struct {
 // (https://nginx.org/en/docs/mail/ngx_mail_auth_http_module.html). The service names the user's
 // server, and may verify the password.
 type Nginx struct {
-	o      NginxOptions
-	client *http.Client
+	o       NginxOptions
+	client  *http.Client
+	headers *secret.Value[http.Header]
 }
 
 var _ Finder = (*Nginx)(nil)
 
 // NewNginx returns an Nginx.
-func NewNginx(o NginxOptions) *Nginx { return &Nginx{o: o, client: newClient(o.Roots, o.RenewedRoots)} }
+func NewNginx(o NginxOptions) *Nginx {
+	return &Nginx{o: o, client: newClient(o.Roots, o.RenewedRoots), headers: newHeaders(o.Headers)}
+}
+
+// ChangeHeaders replaces NginxOptions.Headers; see package secret. The next login is the trial.
+func (n *Nginx) ChangeHeaders(headers http.Header) secret.Outcome {
+	n.headers.Propose(headers)
+	return n.headers.Failure
+}
 
 // Verify implements Backend.
 func (n *Nginx) Verify(ctx context.Context, l Login) (string, error) { return nameOf(ctx, n, l) }
@@ -63,29 +73,44 @@ func (n *Nginx) Find(ctx context.Context, l Login) (e Entry, err error) {
 		return e, ErrNoLookup
 	}
 	for attempt := max(l.Attempt, 1); ; attempt++ {
-		answer, err := n.ask(ctx, l, attempt)
+		var h http.Header
+		err := n.headers.Use(ctx, func(headers http.Header) (secret.Verdict, error) {
+			answer, err := n.ask(ctx, headers, l, attempt)
+			if err != nil {
+				return secret.Unknown, err
+			}
+			h = answer.Header
+			return judgeNginx(answer)
+		})
 		if err != nil {
 			return e, err
 		}
-		h := answer.Header
-		status := h.Get("Auth-Status")
-		switch {
-		case status == "OK":
+		if h.Get("Auth-Status") == "OK" {
 			e = nginxEntry(h, l)
 			e.mayOnlyRoute = !n.o.NoProbe
 			return e, nil
-		case status == "WAIT":
-			if pause.Sleep(ctx, max(authWait(h), time.Second)) != nil {
-				return e, errors.New("the service demands a longer pause than the source's timeout allows")
-			}
-		case status == "":
-			return e, errors.New("the answer has no Auth-Status")
-		case temporary().MatchString(status), strings.HasPrefix(h.Get("Auth-Error-Code"), "4"):
-			return e, fmt.Errorf("the service answers %q", status)
-		default:
-			return e, fmt.Errorf("%w: %w", ErrRefused, nginxRefusal(status, authWait(h)))
+		}
+		if pause.Sleep(ctx, max(authWait(h), time.Second)) != nil {
+			return e, errors.New("the service demands a longer pause than the source's timeout allows")
 		}
 	}
+}
+
+// judgeNginx returns the verdict on NginxOptions.Headers. The error is nil for OK and WAIT.
+func judgeNginx(answer *http.Response) (secret.Verdict, error) {
+	h := answer.Header
+	status := h.Get("Auth-Status")
+	switch {
+	case status == "OK", status == "WAIT":
+		return secret.Accepted, nil
+	case status == "" && rejectsHeaders(answer.StatusCode):
+		return secret.Rejected, fmt.Errorf("the answer has no Auth-Status, and status %d", answer.StatusCode)
+	case status == "":
+		return secret.Ambiguous, errors.New("the answer has no Auth-Status")
+	case temporary().MatchString(status), strings.HasPrefix(h.Get("Auth-Error-Code"), "4"):
+		return secret.Ambiguous, fmt.Errorf("the service answers %q", status)
+	}
+	return secret.Ambiguous, fmt.Errorf("%w: %w", ErrRefused, nginxRefusal(status, authWait(h)))
 }
 
 // nginxEntry returns the entry in an answer that accepts a login.
@@ -130,12 +155,12 @@ func nginxRefusal(status string, wait time.Duration) *auth.RefusedError {
 var temporary = lazy.Regexp(`(?i)temporar|unavailable|again later|internal|server error`)
 
 // ask returns the service's answer. As in nginx, only its header counts, not the status or the body.
-func (n *Nginx) ask(ctx context.Context, l Login, attempt int) (*http.Response, error) {
+func (n *Nginx) ask(ctx context.Context, headers http.Header, l Login, attempt int) (*http.Response, error) {
 	r, err := http.NewRequestWithContext(ctx, http.MethodGet, n.o.URL, nil)
 	if err != nil {
 		return nil, cause(err)
 	}
-	for name, values := range n.o.Headers {
+	for name, values := range headers {
 		for _, v := range values {
 			r.Header[name] = append(r.Header[name], strings.ReplaceAll(v, "{port}", strconv.Itoa(int(l.Port))))
 		}

@@ -12,11 +12,8 @@ import (
 	"time"
 	"unicode"
 
-	"github.com/jackc/pgx/v5"
-	"github.com/jackc/pgx/v5/pgconn"
-	"github.com/jackc/pgx/v5/stdlib"
-
 	"github.com/starling-mail/starling/internal/auth"
+	"github.com/starling-mail/starling/internal/base/secret"
 )
 
 // SQLOptions configure an SQL database. All fields but ByDomain must be set.
@@ -38,11 +35,13 @@ type SQLOptions struct {
 // An SQL is a Backend for SQL databases.
 type SQL struct {
 	db     *sql.DB
-	file   *sqliteFile // nil for other databases
+	file   *sqliteFile             // nil for other databases
+	login  *secret.Value[sqlLogin] // nil for SQLite
 	query  string
 	parts  []string // the placeholders, in the order of the parameters
 	hashes Hashes
 
+	connections      int
 	byDomain         bool
 	comparesPassword bool // see the function of this name
 }
@@ -51,7 +50,7 @@ var _ Finder = (*SQL)(nil)
 
 // NewSQL returns an SQL. It does not connect yet.
 func NewSQL(o SQLOptions) (s *SQL, err error) {
-	s = &SQL{hashes: o.Hashes, byDomain: o.ByDomain}
+	s = &SQL{hashes: o.Hashes, connections: o.Connections, byDomain: o.ByDomain}
 	marker := "$"
 	path, isSQLite := strings.CutPrefix(o.DSN, "sqlite:")
 	switch {
@@ -59,11 +58,11 @@ func NewSQL(o SQLOptions) (s *SQL, err error) {
 		marker = "?"
 		s.file = &sqliteFile{path: path, timeout: o.Timeout}
 		s.db, err = s.file.open(false)
-	case strings.HasPrefix(o.DSN, "mysql:"), strings.HasPrefix(o.DSN, "mariadb:"):
+	case isMySQL(o.DSN):
 		marker = unnumbered
-		s.db, err = openMySQL(o.DSN)
+		err = s.openServer(o.DSN)
 	default:
-		s.db, err = openPostgres(o.DSN)
+		err = s.openServer(o.DSN)
 	}
 	if err != nil {
 		return nil, fmt.Errorf("dsn: %w", err)
@@ -106,19 +105,15 @@ func parameterize(template, marker string) (query string, parts []string) {
 	return query, parts
 }
 
-func openPostgres(dsn string) (*sql.DB, error) {
-	config, err := pgx.ParseConfig(dsn)
+// openServer opens a database that has a server.
+func (s *SQL) openServer(dsn string) error {
+	first, err := parseLogin(dsn)
 	if err != nil {
-		return nil, err // without the password
+		return err
 	}
-	config.DefaultQueryExecMode = pgx.QueryExecModeExec // without prepared statements, for the sake of pgbouncer
-
-	// The default of pgx compares the translated severity.
-	config.OnPgError = func(_ *pgconn.PgConn, pg *pgconn.PgError) (keepOpen bool) {
-		severity := cmp.Or(pg.SeverityUnlocalized, pg.Severity)
-		return severity != "FATAL" && severity != "PANIC"
-	}
-	return stdlib.OpenDB(*config), nil
+	s.login = secret.NewFunc(first, sqlLogin.equal)
+	s.db = sql.OpenDB(rotatingConnector{s.login})
+	return nil
 }
 
 // checksPassword reports whether the database checks the password itself.

@@ -17,17 +17,16 @@ import (
 // Unavailable if the receiver limits the rate: then the event is sent again until the receiver
 // accepts or refuses it.
 func judge(resp *http.Response, now time.Time, failure mailbox.Kind) error {
-	op := "send to " + resp.Request.URL.Host
-	text := "the receiver answered " + strconv.Itoa(resp.StatusCode) + " " + http.StatusText(resp.StatusCode)
+	refusal := answerError(resp, mailbox.Cannot)
 	switch code := resp.StatusCode; {
 	case code >= 200 && code < 300:
 		return nil
 	case code == http.StatusGone:
-		return fmt.Errorf("%s: %s: %w", op, text, durable.ErrPause)
+		return fmt.Errorf("%s: %s: %w", refusal.Op, refusal.Text, durable.ErrPause)
 	case code >= 300 && code < 400:
-		return &mailbox.Error{Kind: mailbox.Cannot, Op: op, Text: text + redirect(resp) + "; redirects are not followed"}
+		refusal.Text += redirect(resp) + "; redirects are not followed"
 	case code == http.StatusRequestTimeout || code == http.StatusTooManyRequests || code >= 500:
-		err := &mailbox.Error{Kind: failure, Op: op, Text: text}
+		err := answerError(resp, failure)
 		if code == http.StatusTooManyRequests {
 			err.Kind = mailbox.Unavailable
 		}
@@ -36,7 +35,13 @@ func judge(resp *http.Response, now time.Time, failure mailbox.Kind) error {
 		}
 		return err
 	}
-	return &mailbox.Error{Kind: mailbox.Cannot, Op: op, Text: text}
+	return refusal
+}
+
+// answerError returns an error that quotes the receiver's status.
+func answerError(resp *http.Response, kind mailbox.Kind) *mailbox.Error {
+	text := "the receiver answered " + strconv.Itoa(resp.StatusCode) + " " + http.StatusText(resp.StatusCode)
+	return &mailbox.Error{Kind: kind, Op: "send to " + resp.Request.URL.Host, Text: text}
 }
 
 // redirect names the host to which the receiver redirects.

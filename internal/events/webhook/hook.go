@@ -13,10 +13,12 @@ import (
 	"slices"
 	"strings"
 	"sync"
+	"sync/atomic"
 	"time"
 
 	"github.com/emersion/go-imap/v2"
 
+	"github.com/starling-mail/starling/internal/base/secret"
 	"github.com/starling-mail/starling/internal/events/durable"
 	"github.com/starling-mail/starling/internal/events/newmail"
 	"github.com/starling-mail/starling/internal/format/uidset"
@@ -28,7 +30,7 @@ import (
 // Options of a Hook.
 type Options struct {
 	URL     string
-	Key     []byte      // signs the requests
+	Keys    [][]byte    // each of them signs the requests
 	Headers http.Header // further headers
 	Timeout time.Duration
 	// Wait keeps events until a receiver that is down or fails accepts or refuses them. Otherwise
@@ -54,8 +56,11 @@ type Options struct {
 // A Hook sends events to one receiver. Each event has a request of its own, and the events of a
 // mailbox are sent in order.
 type Hook struct {
-	o      Options
-	client *http.Client
+	o            Options
+	client       *http.Client
+	keys         atomic.Pointer[[][]byte]
+	headers      *secret.Value[http.Header]
+	unauthorized *unauthorizedEvents
 
 	mu sync.Mutex
 	// lastSent has the UID of the last message sent, for each Change whose new messages were sent
@@ -76,7 +81,18 @@ func New(o Options) *Hook {
 		MaxConns:     o.Connections,
 		MaxIdleConns: o.Connections,
 	})
-	return &Hook{o: o, client: client, lastSent: make(map[string]imap.UID)}
+	h := &Hook{o: o, client: client, unauthorized: newUnauthorizedEvents(), lastSent: make(map[string]imap.UID)}
+	h.keys.Store(&o.Keys)
+	h.headers = secret.NewFunc(o.Headers, func(a, b http.Header) bool { return maps.EqualFunc(a, b, slices.Equal) })
+	return h
+}
+
+// ChangeSecrets replaces Options.Keys at once. The next event is the trial of the headers; see package
+// secret.
+func (h *Hook) ChangeSecrets(keys [][]byte, headers http.Header) secret.Outcome {
+	h.keys.Store(&keys)
+	h.headers.Propose(headers)
+	return h.headers.Failure
 }
 
 // Close closes idle connections. Handle must have returned.
@@ -200,32 +216,55 @@ func (h *Hook) chooses(effects ...string) bool {
 	return false
 }
 
-// send sends one event. Its errors show only the host of the URL, because many receivers have a
-// secret in the path. So it unwraps each url.Error.
+// send sends one event.
 func (h *Hook) send(ctx context.Context, e Event) error {
 	body, err := json.Marshal(e)
 	if err != nil {
 		return err
 	}
+	return h.headers.Use(ctx, func(headers http.Header) (secret.Verdict, error) {
+		return h.post(ctx, headers, e.ID, body)
+	})
+}
+
+// post makes one request. Its errors show only the host of the URL, because many receivers have a
+// secret in the path. So it unwraps each url.Error. The verdict concerns the headers.
+func (h *Hook) post(ctx context.Context, headers http.Header, id string, body []byte) (secret.Verdict, error) {
 	req, err := http.NewRequestWithContext(ctx, http.MethodPost, h.o.URL, bytes.NewReader(body))
 	if err != nil {
-		return errors.Unwrap(err)
+		return secret.Unknown, errors.Unwrap(err)
 	}
-	maps.Copy(req.Header, h.o.Headers)
+	maps.Copy(req.Header, headers)
 	req.Header.Set("Content-Type", "application/json")
 	req.Header.Set("User-Agent", h.o.UserAgent)
-	sign(req.Header, h.o.Key, e.ID, time.Now(), body)
+	sign(req.Header, *h.keys.Load(), id, time.Now(), body)
 	failure := mailbox.Other // the kind of the error for a receiver that is down or fails
 	if h.o.Wait {
 		failure = mailbox.Unavailable // durable groups do not count it as an attempt
 	}
+	number := h.unauthorized.begin()
 	resp, err := h.client.Do(req)
 	if err != nil {
-		return &mailbox.Error{Kind: failure, Op: "send to " + req.URL.Host, Err: errors.Unwrap(err)}
+		return secret.Unknown, &mailbox.Error{Kind: failure, Op: "send to " + req.URL.Host, Err: errors.Unwrap(err)}
 	}
 	defer resp.Body.Close()
 	_, _ = io.CopyN(io.Discard, resp.Body, maxAnswer) // only the status counts
-	return judge(resp, time.Now(), failure)
+
+	err = judge(resp, time.Now(), failure)
+	switch {
+	case err == nil:
+		h.unauthorized.accepted(id, number)
+		return secret.Accepted, nil
+	case resp.StatusCode == http.StatusUnauthorized:
+		othersAccepted := h.unauthorized.refused(id)
+		if h.o.Wait && !othersAccepted { // the receiver may be changing its key
+			err = answerError(resp, mailbox.Unavailable)
+		}
+		return secret.Ambiguous, err // the signature may be the cause
+	case resp.StatusCode == http.StatusForbidden:
+		return secret.Ambiguous, err
+	}
+	return secret.Unknown, err
 }
 
 // Kinds lists the full names of the kinds that Options.Kinds may contain, such as

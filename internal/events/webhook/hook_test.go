@@ -46,6 +46,9 @@ func newReceiver(t *testing.T) *receiver {
 // hook returns a Hook with the receiver's address and a secret path.
 func (r *receiver) hook(t *testing.T, o Options) *Hook {
 	o.URL, o.Names = r.URL+"/sesame?token=sesame", NewNames(newFakeStore())
+	if o.Keys == nil {
+		o.Keys = [][]byte{[]byte("key")}
+	}
 	if o.Timeout == 0 {
 		o.Timeout = time.Minute
 	}
@@ -112,7 +115,7 @@ func TestAnswers(t *testing.T) {
 		{status: 200}, {status: 204}, {status: 299},
 		{status: 302, kind: mailbox.Cannot, text: `302 Found to "http://elsewhere.example"; redirects are not followed`},
 		{status: 400, kind: mailbox.Cannot, text: "400 Bad Request"},
-		{status: 401, kind: mailbox.Cannot, text: "401 Unauthorized"},
+		{status: 403, kind: mailbox.Cannot, text: "403 Forbidden"},
 		{status: 408, kind: mailbox.Unavailable},
 		{status: 429, retryAfter: "120", kind: mailbox.Unavailable, pause: 2 * time.Minute},
 		{status: 500, kind: mailbox.Unavailable, text: "500 Internal Server Error"},
@@ -197,7 +200,7 @@ func TestEndlessAnswer(t *testing.T) {
 // TestSign compares a signature with that of the reference library for JavaScript.
 func TestSign(t *testing.T) {
 	h := make(http.Header)
-	sign(h, []byte("0123456789abcdef0123456789abcdef"), "7d", time.Unix(1798131600, 0), []byte(`{"kind":"messages"}`))
+	sign(h, [][]byte{[]byte("0123456789abcdef0123456789abcdef")}, "7d", time.Unix(1798131600, 0), []byte(`{"kind":"messages"}`))
 	if got := h.Get(headerSignature); got != "v1,rAmwZztBvMh1okRVt6iT00vH0Wof5PcWDRQLkL0SqAU=" || h.Get(headerTime) != "1798131600" {
 		t.Errorf("%v", h)
 	}

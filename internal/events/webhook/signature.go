@@ -6,6 +6,7 @@ import (
 	"encoding/base64"
 	"net/http"
 	"strconv"
+	"strings"
 	"time"
 )
 
@@ -17,13 +18,17 @@ const (
 	headerSignature = "Webhook-Signature"
 )
 
-// sign adds the identity of an event, the time and a signature over both and the body.
-func sign(h http.Header, key []byte, id string, at time.Time, body []byte) {
+// sign adds the identity of an event, the time, and for each key a signature over both and the body.
+func sign(h http.Header, keys [][]byte, id string, at time.Time, body []byte) {
 	stamp := strconv.FormatInt(at.Unix(), 10)
-	mac := hmac.New(sha256.New, key)
-	mac.Write([]byte(id + "." + stamp + "."))
-	mac.Write(body)
+	var signatures []string
+	for _, key := range keys {
+		mac := hmac.New(sha256.New, key)
+		mac.Write([]byte(id + "." + stamp + "."))
+		mac.Write(body)
+		signatures = append(signatures, "v1,"+base64.StdEncoding.EncodeToString(mac.Sum(nil)))
+	}
 	h.Set(headerID, id)
 	h.Set(headerTime, stamp)
-	h.Set(headerSignature, "v1,"+base64.StdEncoding.EncodeToString(mac.Sum(nil)))
+	h.Set(headerSignature, strings.Join(signatures, " "))
 }

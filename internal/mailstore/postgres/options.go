@@ -23,6 +23,8 @@ type Options struct {
 	// URL is the database in the form of libpq: a URL or key=value pairs. Of several hosts, the
 	// store uses the one that accepts writes and has the newest timeline.
 	URL string
+	// Login, if not nil, replaces the user, the password and the CAs of URL, so that they can change.
+	Login *Login
 	// Blobs stores the bodies larger than Inline. All nodes must share it, and no other database
 	// may use it.
 	Blobs blob.Store

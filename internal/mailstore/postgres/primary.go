@@ -56,14 +56,16 @@ func setHosts(c *pgx.ConnConfig, hosts ...host) {
 type primary struct {
 	config *pgx.ConnConfig // as in the URL
 	hosts  []host
+	login  *Login
 	pooled bool          // PgBouncer is in front of the server
 	source atomic.Uint64 // of the server of the newest connection, see Store.Source
 
-	mu       sync.Mutex
-	sockets  *sockets
-	first    int       // index of the host that new connections try first
-	answered bool      // this host had the highest rank at its last probe
-	started  time.Time // of the accepted server; zero: the highest rank is only known from the file
+	mu        sync.Mutex
+	sockets   *sockets
+	first     int       // index of the host that new connections try first
+	answered  bool      // this host had the highest rank at its last probe
+	started   time.Time // of the accepted server; zero: the highest rank is only known from the file
+	rejection error     // of the last probe of the first host, see Store.Rejection
 }
 
 // direct makes c try the primary first.
@@ -82,6 +84,7 @@ func (p *primary) currentSockets() *sockets {
 // beforeConnect prepares a connection of the pool.
 func (p *primary) beforeConnect(_ context.Context, c *pgx.ConnConfig) error {
 	c.DialFunc = p.currentSockets().dialer(c.DialFunc) // first, so that an outdated order of hosts is cut short
+	p.login.value.Current().applyTo(c)
 	p.direct(c)
 	return nil
 }
@@ -173,10 +176,12 @@ func (s *Store) watchHosts(ctx context.Context) {
 	if len(s.primary.hosts) == 1 {
 		every *= 2
 	}
+	user := s.primary.config.User
 	for pause.Sleep(ctx, every) == nil {
+		user = s.retireUser(user)
 		for i := range s.primary.hosts {
 			probes.Go(func() {
-				server, err := s.probe(ctx, i)
+				server, err := s.probeWithLogin(ctx, i)
 				s.choose(i, server, err)
 			})
 		}
@@ -233,6 +238,7 @@ func (s *Store) probe(ctx context.Context, index int) (server candidate, err err
 		return s.inspect(ctx, c.Conn())
 	}
 	config := p.config.Copy()
+	p.login.value.Current().applyTo(config)
 	setHosts(config, p.hosts[index])
 	config.DefaultQueryExecMode = pgx.QueryExecModeSimpleProtocol
 	config.RuntimeParams["application_name"] += " probe"

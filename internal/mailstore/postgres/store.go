@@ -188,6 +188,15 @@ func (s *Store) openPool(ctx context.Context) error {
 	if err != nil {
 		return err // this error does not contain the password
 	}
+	s.primary.login = s.o.Login
+	if s.primary.login == nil {
+		s.primary.login, err = NewLogin(s.o.URL)
+		if err != nil {
+			return err
+		}
+	}
+	used := s.primary.login.value.Current()
+	used.applyTo(config.ConnConfig)
 	s.trace.load(s.o.TraceFile, s.o.Log)
 	s.configure(config)
 	if s.o.migrations == nil {
@@ -200,6 +209,7 @@ func (s *Store) openPool(ctx context.Context) error {
 	s.findPrimary(ctx)
 	s.primary.direct(config.ConnConfig) // of several hosts, connections try the primary first
 	if err := s.checkPooler(ctx, config); err != nil {
+		s.primary.login.replace(ctx, used, err) // for the next attempt to open a shard
 		return err
 	}
 
@@ -280,9 +290,13 @@ func (s *Store) acquire(ctx context.Context) (*pgxpool.Conn, error) {
 func (s *Store) acquireOnce(ctx context.Context) (*pgxpool.Conn, error) {
 	for {
 		sockets := s.primary.currentSockets()
+		used := s.primary.login.value.Current()
 		c, err := s.pool.Acquire(ctx)
 		newPrimary := sockets.ctx.Err() != nil // the sockets to the old one have been closed
 		if err != nil && newPrimary && ctx.Err() == nil {
+			continue
+		}
+		if s.primary.login.replace(ctx, used, err) {
 			continue
 		}
 		if err != nil {

@@ -21,3 +21,12 @@ func (s *Store) Source() uint64 {
 	}
 	return sum
 }
+
+// Rejection is postgres.Store.Rejection for a shard that has been reached.
+func (g groups) Rejection() error {
+	store := g.sh.store.Load()
+	if store == nil {
+		return nil
+	}
+	return store.Rejection()
+}

@@ -12,6 +12,8 @@ import (
 	"time"
 
 	"github.com/emersion/go-imap/v2"
+
+	"github.com/starling-mail/starling/internal/base/secret"
 )
 
 // An Auth is a method of logging in, with its credentials.
@@ -23,6 +25,7 @@ type Auth struct {
 	plain        bool   // AUTHENTICATE PLAIN rather than LOGIN, if the server has it
 	failureReply string // reply to a challenge that reports a failure
 
+	rotation    *Rotation   // may be nil
 	source      TokenSource // see Renewing
 	alternative *Auth       // for a server that lacks the mechanism; may be nil
 	renewAt     time.Time   // of a token from source
@@ -77,12 +80,19 @@ func saslName(s string) string { return strings.NewReplacer(",", "=2C", "=", "=3
 // password the error is a *StatusError. Not every server sends the code AUTHENTICATIONFAILED, so
 // use LoginRefused to recognise this case. The credentials are not kept after the call.
 func (c *Conn) Login(ctx context.Context, a Auth) error {
-	finish, err := c.begin(ctx)
-	if err != nil {
-		return err
+	began := false
+	err := a.Present(ctx, c.dialer.Addr, func(a Auth) (secret.Verdict, error) {
+		finish, err := c.begin(ctx)
+		if err != nil {
+			return secret.Unknown, err
+		}
+		began = true
+		err = finish(c.login(a))
+		return JudgeLogin(err), err
+	})
+	if began {
+		c.observeLogin(a, err)
 	}
-	err = finish(c.login(a))
-	c.observeLogin(a, err)
 	return err
 }
 

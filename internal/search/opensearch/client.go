@@ -4,6 +4,7 @@ import (
 	"bytes"
 	"cmp"
 	"context"
+	"encoding/base64"
 	"encoding/json"
 	"errors"
 	"fmt"
@@ -13,6 +14,7 @@ import (
 	"strings"
 	"time"
 
+	"github.com/starling-mail/starling/internal/base/secret"
 	"github.com/starling-mail/starling/internal/network/cafile"
 	"github.com/starling-mail/starling/internal/network/httpclient"
 	"github.com/starling-mail/starling/mailbox"
@@ -32,6 +34,8 @@ type client struct {
 	host   string // for errors
 	header http.Header
 	http   *http.Client
+
+	authorization *secret.Value[string]
 }
 
 func newClient(o *Options) (*client, error) {
@@ -40,9 +44,10 @@ func newClient(o *Options) (*client, error) {
 		return nil, errors.New("the URL of the search engine is invalid") // the cause shows the URL, which may have a password
 	}
 	c := &client{
-		url:    strings.TrimSuffix(o.URL, "/"),
-		host:   u.Host,
-		header: http.Header{"Content-Type": {"application/json"}, "User-Agent": {o.UserAgent}},
+		url:           strings.TrimSuffix(o.URL, "/"),
+		host:          u.Host,
+		header:        http.Header{"Content-Type": {"application/json"}, "User-Agent": {o.UserAgent}},
+		authorization: secret.New(authorization(o.User, o.Password, o.APIKey)),
 		http: httpclient.New(httpclient.Options{
 			Roots:         o.Roots,
 			RenewedRoots:  cafile.Follow(o.RootsFile),
@@ -50,14 +55,37 @@ func newClient(o *Options) (*client, error) {
 			MaxIdleConns:  maxIdleConns,
 		}),
 	}
-	switch {
-	case o.APIKey != "":
-		c.header.Set("Authorization", "ApiKey "+o.APIKey)
-	case o.User != "":
-		r := http.Request{Header: c.header}
-		r.SetBasicAuth(o.User, o.Password)
-	}
 	return c, nil
+}
+
+// authorization returns the value of the header Authorization, or "" without credentials.
+func authorization(user, password, apiKey string) string {
+	switch {
+	case apiKey != "":
+		return "ApiKey " + apiKey
+	case user != "":
+		return "Basic " + base64.StdEncoding.EncodeToString([]byte(user+":"+password))
+	}
+	return ""
+}
+
+// ChangeSecret replaces Options.Password or Options.APIKey; see package secret.
+func (x *Index) ChangeSecret(ctx context.Context, password, apiKey string) secret.Outcome {
+	next := authorization(x.o.User, password, apiKey)
+	return x.client.authorization.Change(next, func(authorization string) (secret.Verdict, error) {
+		return x.client.exchange(ctx, authorization, http.MethodPost, "/"+x.name+"/_search?size=0", []byte("{}"), nil)
+	})
+}
+
+// judge returns the verdict on the credentials for an answer with this status.
+func judge(status int, err error) secret.Verdict {
+	switch {
+	case status == http.StatusUnauthorized, status == http.StatusForbidden:
+		return secret.Rejected
+	case err == nil, refused(err, http.StatusNotFound): // the index need not exist
+		return secret.Accepted
+	}
+	return secret.Unknown
 }
 
 // A refusal is an answer of the engine that is not 2xx.
@@ -101,7 +129,9 @@ func (c *client) do(ctx context.Context, limit time.Duration, method, path strin
 	}
 	limited, stop := context.WithTimeout(ctx, limit)
 	defer stop()
-	err = c.exchange(limited, method, path, body, out)
+	err = c.authorization.Use(limited, func(authorization string) (secret.Verdict, error) {
+		return c.exchange(limited, authorization, method, path, body, out)
+	})
 	if err == nil {
 		return nil
 	}
@@ -115,17 +145,26 @@ func (c *client) do(ctx context.Context, limit time.Duration, method, path strin
 	return &mailbox.Error{Kind: kind, Op: "use search engine " + c.host, Err: err}
 }
 
-func (c *client) exchange(ctx context.Context, method, path string, body []byte, out any) error {
+// exchange makes one request. The verdict concerns the credentials.
+func (c *client) exchange(ctx context.Context, authorization, method, path string, body []byte, out any) (secret.Verdict, error) {
 	req, err := http.NewRequestWithContext(ctx, method, c.url+path, bytes.NewReader(body))
 	if err != nil {
-		return cause(err)
+		return secret.Unknown, cause(err)
 	}
-	req.Header = c.header
+	req.Header = c.header.Clone()
+	if authorization != "" {
+		req.Header.Set("Authorization", authorization)
+	}
 	resp, err := c.http.Do(req)
 	if err != nil {
-		return cause(err)
+		return secret.Unknown, cause(err)
 	}
 	defer resp.Body.Close()
+	err = readAnswer(resp, out)
+	return judge(resp.StatusCode, err), err
+}
+
+func readAnswer(resp *http.Response, out any) error {
 	answer, err := io.ReadAll(io.LimitReader(resp.Body, maxAnswer+1))
 	switch {
 	case err != nil:

@@ -63,7 +63,11 @@ func (s *Store) first(ctx context.Context, o *opened) ([]byte, error) {
 func (s *Store) empty(ctx context.Context, id blob.ID) error {
 	ctx, cancel := context.WithTimeout(ctx, s.o.Timeout)
 	defer cancel()
-	info, err := s.core.Client.StatObject(ctx, s.o.Bucket, s.name(id), minio.StatObjectOptions{})
+	var info minio.ObjectInfo
+	err := s.request(ctx, func(c client) (err error) {
+		info, err = c.StatObject(ctx, s.o.Bucket, s.name(id), minio.StatObjectOptions{})
+		return err
+	})
 	if err == nil && info.Size != 0 {
 		err = fmt.Errorf("the object has %d bytes, but the server refuses to send any", info.Size)
 	}
@@ -78,7 +82,12 @@ func (s *Store) get(ctx context.Context, id blob.ID, b []byte, offset int64) (in
 	if err := opts.SetRange(offset, offset+int64(len(b))-1); err != nil {
 		return 0, nil, err
 	}
-	body, _, header, err := s.core.GetObject(ctx, s.o.Bucket, s.name(id), opts)
+	var body io.ReadCloser
+	var header http.Header
+	err := s.request(ctx, func(c client) (err error) {
+		body, _, header, err = c.GetObject(ctx, s.o.Bucket, s.name(id), opts)
+		return err
+	})
 	if err != nil {
 		return 0, nil, err
 	}

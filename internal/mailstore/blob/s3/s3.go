@@ -19,9 +19,9 @@ import (
 	"sync"
 
 	"github.com/minio/minio-go/v7"
-	"github.com/minio/minio-go/v7/pkg/credentials"
 	"github.com/minio/minio-go/v7/pkg/s3utils"
 
+	"github.com/starling-mail/starling/internal/base/secret"
 	"github.com/starling-mail/starling/internal/mailstore/blob"
 	"github.com/starling-mail/starling/mailbox"
 )
@@ -30,7 +30,7 @@ import (
 // number of Stores may use the same bucket and prefix.
 type Store struct {
 	o       Options
-	core    minio.Core
+	client  *secret.Value[client]
 	buffers partBuffers
 
 	mu   sync.Mutex
@@ -55,29 +55,17 @@ func openWithRoleAt(ctx context.Context, o Options, roleURL string) (*Store, err
 	s := &Store{o: o.withDefaults(), open: make(map[blob.ID]*holding)}
 	s.buffers.size = int64(s.o.PartSize)
 	s.buffers.dir = s.o.TempDir
-	creds := credentials.NewStaticV4(o.AccessKey, o.SecretKey, "")
-	var transport http.RoundTripper = verified{timed{s.o.Transport, s.o.Timeout}}
-	if o.AccessKey == "" && o.SecretKey == "" {
-		role := newRole(s.o, roleURL)
-		creds = credentials.New(role)
-		transport = watchingToken{transport, role}
-	}
-	options := &minio.Options{Creds: creds, Secure: !o.Insecure, Region: o.Region,
-		Transport: transport, MaxRetries: s.o.Retries}
-	if o.PathStyle {
-		options.BucketLookup = minio.BucketLookupPath
-	}
 	if err := s3utils.CheckValidBucketName(o.Bucket); err != nil {
 		return nil, &mailbox.Error{Kind: mailbox.Other, Op: op, Err: fmt.Errorf("blob/s3: %w", err)}
 	}
-	client, err := minio.New(o.Endpoint, options)
+	first, err := newClient(s.o, o.AccessKey, o.SecretKey, roleURL)
 	if err != nil {
-		return nil, &mailbox.Error{Kind: mailbox.Other, Op: op, Err: fmt.Errorf("blob/s3: %w", err)}
+		return nil, &mailbox.Error{Kind: mailbox.Other, Op: op, Err: err}
 	}
-	s.core = minio.Core{Client: client}
+	s.client = secret.NewFunc(first, client.hasSameKeys)
 	ctx, cancel := context.WithTimeout(ctx, s.o.Timeout)
 	defer cancel()
-	there, err := client.BucketExists(ctx, o.Bucket)
+	there, err := first.BucketExists(ctx, o.Bucket)
 	if err == nil && !there {
 		// The answer to HEAD has no body, so it may be a gateway's.
 		_, _, err = s.get(ctx, blob.ID{}, make([]byte, 1), 0)
@@ -217,7 +205,9 @@ func (s *Store) Delete(ctx context.Context, id blob.ID) error {
 func (s *Store) remove(ctx context.Context, id blob.ID) error {
 	ctx, cancel := context.WithTimeout(ctx, s.o.Timeout)
 	defer cancel()
-	err := s.core.Client.RemoveObject(ctx, s.o.Bucket, s.name(id), minio.RemoveObjectOptions{})
+	err := s.request(ctx, func(c client) error {
+		return c.RemoveObject(ctx, s.o.Bucket, s.name(id), minio.RemoveObjectOptions{})
+	})
 	if answered(err, minio.NoSuchKey) {
 		return nil
 	}
@@ -227,7 +217,7 @@ func (s *Store) remove(ctx context.Context, id blob.ID) error {
 // List implements blob.Store.
 func (s *Store) List(ctx context.Context) iter.Seq2[blob.Info, error] {
 	return func(yield func(blob.Info, error) bool) {
-		for o := range s.core.Client.ListObjectsIter(ctx, s.o.Bucket, minio.ListObjectsOptions{Prefix: s.o.Prefix, Recursive: true}) {
+		for o := range s.client.Current().ListObjectsIter(ctx, s.o.Bucket, minio.ListObjectsOptions{Prefix: s.o.Prefix, Recursive: true}) {
 			if o.Err != nil {
 				yield(blob.Info{}, failure("list blobs", o.Err))
 				return

@@ -15,9 +15,11 @@ import (
 
 // putWhole stores a blob by one request.
 func (s *Store) putWhole(ctx context.Context, id blob.ID, p *part) error {
-	_, err := s.core.PutObject(ctx, s.o.Bucket, s.name(id), p.Reader(), p.Size(), "", p.sum,
-		minio.PutObjectOptions{DisableContentSha256: true}) // affects only signatures by chunks, which Google refuses
-	return err
+	return s.request(ctx, func(c client) error {
+		_, err := c.PutObject(ctx, s.o.Bucket, s.name(id), p.Reader(), p.Size(), "", p.sum,
+			minio.PutObjectOptions{DisableContentSha256: true}) // affects only signatures by chunks, which Google refuses
+		return err
+	})
 }
 
 // putParts stores a blob by several requests. p has the first part of the blob, and is then
@@ -25,7 +27,11 @@ func (s *Store) putWhole(ctx context.Context, id blob.ID, p *part) error {
 // sent, so a slow client delays no request. If src fails, putParts returns the error of src.
 func (s *Store) putParts(ctx context.Context, id blob.ID, p *part, src *source) (err error) {
 	name := s.name(id)
-	upload, err := s.core.NewMultipartUpload(ctx, s.o.Bucket, name, minio.PutObjectOptions{})
+	var upload string
+	err = s.request(ctx, func(c client) (err error) {
+		upload, err = c.NewMultipartUpload(ctx, s.o.Bucket, name, minio.PutObjectOptions{})
+		return err
+	})
 	if err != nil {
 		return err
 	}
@@ -36,13 +42,17 @@ func (s *Store) putParts(ctx context.Context, id blob.ID, p *part, src *source) 
 		if err != nil {
 			ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), s.o.Timeout)
 			defer cancel()
-			_ = s.core.AbortMultipartUpload(ctx, s.o.Bucket, name, upload) // otherwise the bucket's lifecycle rule removes the parts
+			_ = s.client.Current().AbortMultipartUpload(ctx, s.o.Bucket, name, upload) // otherwise the bucket's lifecycle rule removes the parts
 		}
 	}()
 	var parts []minio.CompletePart
 	for p.Size() > 0 {
-		done, err := s.core.PutObjectPart(ctx, s.o.Bucket, name, upload, len(parts)+1, p.Reader(), p.Size(),
-			minio.PutObjectPartOptions{Sha256Hex: p.sum, DisableContentSha256: true})
+		var done minio.ObjectPart
+		err := s.request(ctx, func(c client) (err error) {
+			done, err = c.PutObjectPart(ctx, s.o.Bucket, name, upload, len(parts)+1, p.Reader(), p.Size(),
+				minio.PutObjectPartOptions{Sha256Hex: p.sum, DisableContentSha256: true})
+			return err
+		})
 		if err != nil {
 			return err
 		}
@@ -51,8 +61,10 @@ func (s *Store) putParts(ctx context.Context, id blob.ID, p *part, src *source) 
 			return err
 		}
 	}
-	_, err = s.core.CompleteMultipartUpload(ctx, s.o.Bucket, name, upload, parts, minio.PutObjectOptions{})
-	return err
+	return s.request(ctx, func(c client) error {
+		_, err := c.CompleteMultipartUpload(ctx, s.o.Bucket, name, upload, parts, minio.PutObjectOptions{})
+		return err
+	})
 }
 
 // A source counts the bytes read from r, and stores the error of r.

@@ -1,0 +1,148 @@
+package secret
+
+import (
+	"context"
+	"errors"
+	"slices"
+	"strings"
+	"sync"
+	"testing"
+	"testing/synctest"
+)
+
+// A server accepts one password, and records those that it gets.
+type server struct {
+	mu       sync.Mutex
+	password string
+	refusal  Verdict
+	got      []string
+}
+
+func (s *server) logIn(password string) (Verdict, error) {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	s.got = append(s.got, password)
+	if password != s.password {
+		return s.refusal, errors.New("no " + password)
+	}
+	return Accepted, nil
+}
+
+// TestRotation plays steps that begin with the password "old" at both sides. "S:x" changes the
+// server, "N:x" the node with a trial, and "P:x" the node without one. "down" is an outage, "vague"
+// makes refusals Ambiguous, and "ok" and "fail" are requests with their results.
+func TestRotation(t *testing.T) {
+	for name, c := range map[string]struct{ steps, sent, failure string }{
+		"no change":            {"N:old ok", "old", ""},
+		"server first":         {"S:new fail N:new ok", "old new new", ""},
+		"node first":           {"N:new ok ok", "new old old", "no new"},
+		"node, then server":    {"N:new ok S:new ok ok", "new old old new new", ""},
+		"both wrong":           {"N:typo S:new fail fail fail", "typo old typo old old", "no typo"},
+		"corrected":            {"N:typo S:new fail N:new ok", "typo old typo new new", ""},
+		"taken back":           {"N:typo N:old S:new fail", "typo old", ""},
+		"a reload tries again": {"N:new S:x fail S:new N:new ok", "new old new new new", ""},
+		"trial in an outage":   {"down N:new S:old ok", "new old", "no new"},
+		"an outage is no turn": {"N:new down fail S:new ok", "new old old new", ""},
+		"a passing rejection":  {"N:new S:x fail S:old ok S:new ok", "new old new old old new", ""},
+		"request as trial":     {"S:new P:new ok ok", "new new", ""},
+		"request falls back":   {"P:new ok ok", "new old old", "no new"},
+		"request in an outage": {"P:new down fail S:new ok", "new old new", ""},
+		"vague trial":          {"vague N:new", "new", ""},
+		"vague, old works":     {"vague N:new ok ok", "new new old old", "no new"},
+		"vague is no turn":     {"vague N:new ok S:x vague fail S:new vague ok", "new new old old new old new", ""},
+	} {
+		t.Run(name, func(t *testing.T) {
+			s := &server{password: "old", refusal: Rejected}
+			v := New("old")
+			for i, step := range strings.Fields(c.steps) {
+				action, password, _ := strings.Cut(step, ":")
+				switch action {
+				case "S":
+					s.password, s.refusal = password, Rejected
+				case "down":
+					s.password, s.refusal = "", Unknown
+				case "vague":
+					s.refusal = Ambiguous
+				case "N":
+					v.Change(password, s.logIn)
+				case "P":
+					v.Propose(password)
+				default:
+					err := v.Use(t.Context(), s.logIn)
+					if (err == nil) != (action == "ok") {
+						t.Errorf("step %d: %v", i, err)
+					}
+				}
+			}
+			if sent := strings.Join(s.got, " "); sent != c.sent {
+				t.Errorf("sent %q, want %q", sent, c.sent)
+			}
+			failure := ""
+			if err := v.Failure(); err != nil {
+				failure = err.Error()
+			}
+			if failure != c.failure {
+				t.Errorf("the failure is %q, want %q", failure, c.failure)
+			}
+		})
+	}
+}
+
+// Requests that are rejected at the same time share one trial, and all succeed if that does.
+func TestSimultaneousRejections(t *testing.T) {
+	const requests = 20
+	for next, wantSent := range map[string]int{"new": 1 + requests, "typo": 2} {
+		synctest.Test(t, func(t *testing.T) {
+			s := &server{password: "old", refusal: Rejected}
+			v := New("old")
+			v.Change(next, s.logIn)
+			s.password = "new"
+			answer := make(chan struct{})
+			var running sync.WaitGroup
+			for range requests {
+				running.Go(func() {
+					err := v.Use(t.Context(), func(password string) (Verdict, error) {
+						if password != "old" {
+							<-answer
+						}
+						return s.logIn(password)
+					})
+					if (err == nil) != (next == "new") {
+						t.Errorf("%s: %v", next, err)
+					}
+				})
+			}
+			synctest.Wait()
+			close(answer)
+			running.Wait()
+			sent := slices.DeleteFunc(s.got, func(password string) bool { return password != next })
+			if len(sent) != wantSent {
+				t.Errorf("%s was sent %d times, want %d", next, len(sent), wantSent)
+			}
+		})
+	}
+}
+
+// A slow trial holds up no request beyond its deadline, and does not undo a later reload.
+func TestSlowTrial(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		v := New("old")
+		answer := make(chan struct{})
+		go v.Change("new", func(string) (Verdict, error) {
+			<-answer
+			return Accepted, nil
+		})
+		synctest.Wait()
+		ctx, cancel := context.WithTimeout(t.Context(), 1)
+		defer cancel()
+		if v.Replace(ctx, "old", nil) {
+			t.Error("replaced before the end of the trial")
+		}
+		v.Propose("old")
+		close(answer)
+		synctest.Wait()
+		if v.Current() != "old" {
+			t.Errorf("the secret is %q", v.Current())
+		}
+	})
+}

@@ -1,0 +1,48 @@
+package s3_test
+
+import (
+	"testing"
+
+	"github.com/starling-mail/starling/internal/mailstore/blob/s3"
+)
+
+func TestChangeKeys(t *testing.T) {
+	own := start(t)
+	defer own.Close()
+	s := open(t, s3.Options{Endpoint: own.Endpoint, Bucket: own.Bucket, AccessKey: own.AccessKey, SecretKey: own.SecretKey,
+		Insecure: true, Region: "us-east-1", PartSize: 5 << 20})
+	id := put(t, s, []byte("mail"))
+	atServer := func(key string) {
+		own.Stop()
+		own.SecretKey = key
+		if err := own.Run(); err != nil {
+			t.Fatal(err)
+		}
+	}
+
+	atServer("server first")
+	outcome := s.ChangeKeys(t.Context(), own.AccessKey, "server first")
+	if err := outcome(); err != nil {
+		t.Fatal(err)
+	}
+	for key, request := range map[string]func(){
+		"put":       func() { put(t, s, []byte("mail")) },
+		"put parts": func() { put(t, s, make([]byte, 6<<20)) },
+		"read": func() {
+			if err := s.Probe(t.Context(), id); err != nil {
+				t.Error(err)
+			}
+		},
+	} {
+		outcome := s.ChangeKeys(t.Context(), own.AccessKey, key)
+		request()
+		if err := outcome(); !s3.Refused(err) {
+			t.Errorf("%s, before the server's change: %v", key, err)
+		}
+		atServer(key)
+		request()
+		if err := outcome(); err != nil {
+			t.Errorf("%s, after the server's change: %v", key, err)
+		}
+	}
+}

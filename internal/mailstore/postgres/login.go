@@ -1,0 +1,177 @@
+package postgres
+
+import (
+	"context"
+	"crypto/tls"
+	"crypto/x509"
+	"errors"
+	"fmt"
+	"net"
+	"slices"
+
+	"github.com/jackc/pgx/v5"
+	"github.com/jackc/pgx/v5/pgconn"
+	"github.com/jackc/pgx/v5/pgxpool"
+
+	"github.com/starling-mail/starling/internal/base/secret"
+)
+
+// A Login has the user, the password and the CAs for new connections. It can change while a store
+// is open, or waits for its database. pgx itself reads the client certificate for each connection.
+type Login struct{ value *secret.Value[credentials] }
+
+// credentials are a parsed URL, with the CAs that its files had at that time.
+type credentials struct{ *pgx.ConnConfig }
+
+// NewLogin returns the Login in Options.URL. Errors do not contain the password.
+func NewLogin(url string) (*Login, error) {
+	first, err := parseCredentials(url)
+	if err != nil {
+		return nil, err
+	}
+	return &Login{secret.NewFunc(first, credentials.equal)}, nil
+}
+
+func parseCredentials(url string) (credentials, error) {
+	config, err := pgxpool.ParseConfig(url)
+	if err != nil {
+		return credentials{}, err
+	}
+	if config.ConnConfig.ConnectTimeout == 0 {
+		config.ConnConfig.ConnectTimeout = connectTimeout
+	}
+	return credentials{config.ConnConfig}, nil
+}
+
+var errOtherDatabase = errors.New("the dsn names no database, so another user would open another database")
+
+// Change takes the user and the password from url, and reads the CAs again. The rest of url must be
+// as in NewLogin. See package secret.
+func (l *Login) Change(ctx context.Context, url string) secret.Outcome {
+	next, err := parseCredentials(url)
+	if err == nil && next.Database == "" && next.User != l.value.Current().User {
+		err = errOtherDatabase
+	}
+	if err != nil {
+		return func() error { return err }
+	}
+	return l.value.Change(next, l.trial(ctx))
+}
+
+// replace follows a failed connection with these credentials. It reports whether there are other
+// ones now, with which the caller should connect again.
+func (l *Login) replace(ctx context.Context, used credentials, err error) bool {
+	return rejectsLogin(err) && l.value.Replace(ctx, used, l.trial(ctx))
+}
+
+func (l *Login) trial(ctx context.Context) secret.Attempt[credentials] {
+	return func(next credentials) (secret.Verdict, error) {
+		err := next.try(ctx, next.User != l.value.Current().User)
+		return secret.Judge(err, rejectsLogin), err
+	}
+}
+
+var errNoRights = errors.New("may not write to the tables of the store")
+
+// try connects. Only a new user's rights are checked, because PgBouncer may have no connection left
+// for a statement of the old user.
+func (c credentials) try(ctx context.Context, newUser bool) error {
+	conn, err := pgx.ConnectConfig(ctx, c.ConnConfig)
+	if err != nil {
+		return err
+	}
+	defer conn.Close(ctx)
+	if !newUser {
+		return nil
+	}
+	const query = `SELECT coalesce(has_table_privilege(to_regclass('store'), 'UPDATE'), false)`
+	var mayWrite bool
+	err = conn.QueryRow(ctx, query, pgx.QueryExecModeSimpleProtocol).Scan(&mayWrite)
+	if err == nil && !mayWrite {
+		return fmt.Errorf("the role %q %w", c.User, errNoRights)
+	}
+	return err
+}
+
+// rejectsLogin reports whether connecting has failed because of the credentials or a certificate.
+func rejectsLogin(err error) bool {
+	if err == nil {
+		return false
+	}
+	op, ok := errors.AsType[*net.OpError](err)
+	isTLSAlert := ok && op.Op == "remote error" // as for an expired client certificate
+	return Refused(err) || isTLSAlert || has[x509.UnknownAuthorityError](err) || errors.Is(err, errNoRights)
+}
+
+func (c credentials) equal(other credentials) bool {
+	return c.User == other.User && c.Password == other.Password && c.tls().RootCAs.Equal(other.tls().RootCAs)
+}
+
+// tls returns the TLS settings, which all hosts share apart from their names. It is never nil.
+func (c credentials) tls() *tls.Config {
+	if configs := tlsConfigs(&c.Config); len(configs) > 0 {
+		return configs[0]
+	}
+	return new(tls.Config)
+}
+
+func tlsConfigs(c *pgconn.Config) (configs []*tls.Config) {
+	for _, entry := range slices.Concat(hostsOf(c)...) {
+		if entry.TLSConfig != nil {
+			configs = append(configs, entry.TLSConfig)
+		}
+	}
+	return configs
+}
+
+// applyTo writes the credentials into config, which nothing else may use.
+func (c credentials) applyTo(config *pgx.ConnConfig) {
+	config.User = c.User
+	config.Password = c.Password
+	for _, own := range tlsConfigs(&config.Config) {
+		own.RootCAs = c.tls().RootCAs
+		own.VerifyPeerCertificate = c.tls().VerifyPeerCertificate // has the CAs with sslmode=verify-ca
+	}
+}
+
+// Rejection returns the reason why the primary rejects new connections, or nil. Open ones may still
+// work. Behind PgBouncer, it shows only once the pool needs a new connection.
+func (s *Store) Rejection() error {
+	s.primary.mu.Lock()
+	defer s.primary.mu.Unlock()
+	return s.primary.rejection
+}
+
+// probeWithLogin is probe, and changes to new credentials if the primary rejects the old ones. Other
+// hosts do not count, since a standby may have other rules.
+func (s *Store) probeWithLogin(ctx context.Context, index int) (candidate, error) {
+	p := &s.primary
+	used := p.login.value.Current()
+	server, err := s.probe(ctx, index)
+	p.mu.Lock()
+	isPrimary := index == p.first
+	p.mu.Unlock()
+	if !isPrimary {
+		return server, err
+	}
+	if p.login.replace(ctx, used, err) {
+		server, err = s.probe(ctx, index)
+	}
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	p.rejection = nil
+	if rejectsLogin(err) {
+		p.rejection = err
+	}
+	return server, err
+}
+
+// retireUser replaces the pool's connections after a change of the user, who may soon lose all
+// rights. Running statements finish. It returns the present user.
+func (s *Store) retireUser(previous string) string {
+	user := s.primary.login.value.Current().User
+	if user != previous {
+		s.pool.Reset()
+	}
+	return user
+}
