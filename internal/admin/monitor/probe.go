@@ -14,9 +14,9 @@ var errSilent = errors.New("no answer in time")
 // errTolerated marks a failure of the check that probe.tolerates has accepted.
 var errTolerated = errors.New("the node stays ready for the users of its backends")
 
-// toleranceLife is how long such a failure is the answer while the check runs again. Load balancers would
-// not wait for a store that hangs.
-const toleranceLife = 15 * time.Second
+// toleratedWait limits the wait for a check after such a failure. Load balancers would not wait for a
+// store that still hangs.
+const toleratedWait = 250 * time.Millisecond
 
 // A probe runs a check on behalf of many callers. Only one call runs at a time, and its answer is
 // reused for the duration life. If the check never returns, it occupies one goroutine, and each
@@ -64,31 +64,32 @@ func (p *probe) close(ctx context.Context) error {
 }
 
 // ask returns the error of the probe's function, or errSilent if the function does not return
-// before the timeout.
+// before the timeout. A tolerated failure stays the answer until there is a newer one.
 func (p *probe) ask(ctx context.Context) error {
 	a := p.current()
-	if err := p.toleratedFailure(a); err != nil {
-		return err
+	wait := p.timeout
+	withoutAnswer := errSilent
+	if err := p.lastError(); errors.Is(err, errTolerated) {
+		wait = min(wait, toleratedWait)
+		withoutAnswer = err
 	}
 	select {
 	case <-a.done:
 		return a.err
-	case <-time.After(p.timeout):
-		return errSilent
+	case <-time.After(wait):
+		return withoutAnswer
 	case <-ctx.Done():
 		return context.Cause(ctx)
 	}
 }
 
-// toleratedFailure returns the last error if it was tolerated a moment ago, and the answer next is not ready.
-func (p *probe) toleratedFailure(next *answer) error {
+func (p *probe) lastError() error {
 	p.mu.Lock()
 	defer p.mu.Unlock()
-	isRecent := p.last != nil && time.Since(p.last.at) < toleranceLife
-	if next == p.running && isRecent && errors.Is(p.last.err, errTolerated) {
-		return p.last.err
+	if p.last == nil {
+		return nil
 	}
-	return nil
+	return p.last.err
 }
 
 // current returns the answer of the running call, if there is one. Otherwise it returns the last
