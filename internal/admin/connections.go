@@ -206,10 +206,17 @@ func (o Disconnect) do(ctx context.Context, s *Service) (Ended, error) {
 	if err != nil {
 		return Ended{}, err
 	}
-	var storeError error
-	which.User, storeError = s.loginName(ctx, which.User)
-	// First, because it makes the nodes forget cached passwords, which would open the console again.
+	// First, because the store may hang, and because it makes the nodes forget cached passwords, which
+	// would open the console again.
 	ended, err := s.Clients.Disconnect(ctx, which)
+	name, storeError := s.loginName(ctx, which.User)
+	if name != which.User {
+		which.User = name
+		underAlias := ended
+		ended, err = s.Clients.Disconnect(ctx, which)
+		ended.Connections += underAlias.Connections
+		ended.Nodes = max(ended.Nodes, underAlias.Nodes)
+	}
 	wholeUser := which.User != "" && which == Selection{User: which.User}
 	if storeError != nil {
 		ended.StoreError = storeError.Error()

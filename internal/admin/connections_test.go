@@ -26,10 +26,12 @@ type otherMethods = Connections
 type kickedClients struct {
 	otherMethods
 	user string
+	at   time.Time
 }
 
 func (c *kickedClients) Disconnect(_ context.Context, which Selection) (Ended, error) {
 	c.user = which.User
+	c.at = time.Now()
 	return Ended{Connections: 1}, nil
 }
 
@@ -50,6 +52,9 @@ func TestKickWhileTheStoreHangs(t *testing.T) {
 		ended, err := Disconnect{Selection{User: "Ada"}}.do(t.Context(), s)
 		if err != nil || clients.user != "ada" || ended.StoreError == "" || time.Since(began) > 2*aliasTimeout {
 			t.Errorf("after %v: kicked %q, got %+v, %v", time.Since(began), clients.user, ended, err)
+		}
+		if delay := clients.at.Sub(began); delay > 0 {
+			t.Errorf("the connections ended after %v", delay)
 		}
 	})
 }
