@@ -14,14 +14,17 @@ import (
 // change without a restart. If there are faults, the old settings stay.
 func (s *Server) reload() {
 	s.log.Info().Str("file", s.file).Msg("reloading")
+	current := s.config.Load()
 	next, err := loadAgain(s.file)
+	if err == nil {
+		err = checkChangedDatabases(current, next)
+	}
 	if err != nil {
 		s.reloadTLS() // a fault in the configuration must not hold up a renewal
 		s.log.Error().Err(err).Msg("the configuration is not reloaded")
 		s.status.reload.Store(&status.Reload{Error: err.Error()})
 		return
 	}
-	current := s.config.Load()
 	merged, taken, restart := config.Reload(current, next)
 	outcome := status.Reload{NeedRestart: restart}
 	defer s.status.reload.Store(&outcome)
@@ -62,6 +65,15 @@ func (s *Server) reload() {
 	if len(restart) > 0 {
 		s.log.Warn().Str("keys", strings.Join(restart, " ")).Msg("these changes need a restart")
 	}
+}
+
+// checkChangedDatabases keeps a reload from advising a restart that would fail.
+func checkChangedDatabases(current, next *config.Config) error {
+	_, _, restart := config.Reload(current, next)
+	if !slices.ContainsFunc(restart, func(key string) bool { return strings.HasPrefix(key, "store.") }) {
+		return nil
+	}
+	return checkDatabases(next)
 }
 
 // reloadTLS applies the certificates and the ACME domains of the current configuration.

@@ -4,6 +4,8 @@ import (
 	"path/filepath"
 	"strings"
 	"testing"
+
+	"github.com/starling-mail/starling/internal/config"
 )
 
 // An empty file would be a valid configuration, without the backends and watches of the present one.
@@ -36,6 +38,26 @@ func TestReloadOfFirstOrLastUpstream(t *testing.T) {
 		}
 		if !s.lines.has(`"keys":"` + c.wantKeys + `"`) {
 			t.Errorf("%+v: other keys are logged as applied", c)
+		}
+	}
+}
+
+// A reload must not advise a restart that would fail.
+func TestFaultyDatabaseIsNotReloaded(t *testing.T) {
+	withDSN := func(dsn string) *config.Config {
+		c := new(config.Config)
+		c.Store.Kind = config.StorePostgres
+		c.Store.Postgres.DSN = dsn
+		return c
+	}
+	current := withDSN("postgres://imapd:first@db/mail")
+	for dsn, isRefused := range map[string]bool{
+		"postgres://imapd:second@db/mail":   false,
+		"postgres://imapd:first@other/mail": false,
+		"postgres://imapd:se%cr/et@db/mail": true,
+	} {
+		if err := checkChangedDatabases(current, withDSN(dsn)); (err != nil) != isRefused {
+			t.Errorf("%s: got %v", dsn, err)
 		}
 	}
 }

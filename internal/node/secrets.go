@@ -91,8 +91,9 @@ func (s *Server) secretHazards() (list []status.Hazard) {
 				Subject: "secret of " + table,
 				Text:    fmt.Sprintf("The new secret of %s does not work on node %s.", table, s.displayName()),
 				Cause:   err.Error(),
-				Impact:  "The node keeps the old secret, and tries the new one once more when the server rejects that. A restart would use the new one.",
-				Remedy:  "Change the secret at the server, or correct it in the configuration. Then reload.",
+				Impact: "The node keeps the old secret, and tries the new one once more when the server first rejects that. " +
+					"If both fail, only a reload tries the new one again. A restart would use the new one.",
+				Remedy: "Change the secret at the server, or correct it in the configuration. Then reload.",
 			})
 		}
 	}
@@ -116,7 +117,7 @@ func (s *Server) rejectionHazards() (list []status.Hazard) {
 				Subject: "connections " + source.Name,
 				Text:    fmt.Sprintf("PostgreSQL rejects new connections of node %s.", s.displayName()),
 				Cause:   err.Error(),
-				Impact:  "Mail becomes unavailable when the open connections end.",
+				Impact:  "Mail is unavailable once the open connections have ended.",
 				Remedy:  "Correct the password or the certificates of the dsn, and reload.",
 			})
 		}

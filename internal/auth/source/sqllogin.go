@@ -15,6 +15,7 @@ import (
 	"github.com/jackc/pgx/v5/pgconn"
 	"github.com/jackc/pgx/v5/stdlib"
 
+	"github.com/starling-mail/starling/internal/base/pgdsn"
 	"github.com/starling-mail/starling/internal/base/secret"
 )
 
@@ -44,10 +45,11 @@ func parseLogin(dsn string) (sqlLogin, error) {
 }
 
 func postgresLogin(dsn string) (sqlLogin, error) {
-	config, err := pgx.ParseConfig(dsn)
+	parsed, err := pgdsn.Parse(dsn)
 	if err != nil {
 		return sqlLogin{}, err
 	}
+	config := parsed.ConnConfig
 	config.DefaultQueryExecMode = pgx.QueryExecModeExec // without prepared statements, for the sake of pgbouncer
 
 	// The default of pgx compares the translated severity.

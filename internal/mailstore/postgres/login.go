@@ -11,8 +11,8 @@ import (
 
 	"github.com/jackc/pgx/v5"
 	"github.com/jackc/pgx/v5/pgconn"
-	"github.com/jackc/pgx/v5/pgxpool"
 
+	"github.com/starling-mail/starling/internal/base/pgdsn"
 	"github.com/starling-mail/starling/internal/base/secret"
 )
 
@@ -33,7 +33,7 @@ func NewLogin(url string) (*Login, error) {
 }
 
 func parseCredentials(url string) (credentials, error) {
-	config, err := pgxpool.ParseConfig(url)
+	config, err := pgdsn.Parse(url)
 	if err != nil {
 		return credentials{}, err
 	}

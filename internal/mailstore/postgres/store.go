@@ -30,6 +30,7 @@ import (
 	"github.com/jackc/pgx/v5/pgxpool"
 
 	"github.com/starling-mail/starling/internal/base/pause"
+	"github.com/starling-mail/starling/internal/base/pgdsn"
 	"github.com/starling-mail/starling/internal/mailstore"
 	"github.com/starling-mail/starling/internal/mailstore/blob"
 	"github.com/starling-mail/starling/internal/mailstore/cleanup"
@@ -140,8 +141,8 @@ func maxWriters(connections int) int {
 // CheckURL returns the faults of Options.URL, and of the files that it names. It does not connect to
 // the database.
 func CheckURL(url string) error {
-	_, err := pgxpool.ParseConfig(url)
-	return err // does not contain the password
+	_, err := pgdsn.Parse(url)
+	return err
 }
 
 // open does the steps of Open that can fail. After an error, the caller must call Close.
@@ -184,7 +185,7 @@ func (s *Store) prepareBodies() (err error) {
 
 // openPool finds the primary, migrates its schema, and creates the pool of connections.
 func (s *Store) openPool(ctx context.Context) error {
-	config, err := pgxpool.ParseConfig(s.o.URL)
+	config, err := pgdsn.Parse(s.o.URL)
 	if err != nil {
 		return err // this error does not contain the password
 	}
