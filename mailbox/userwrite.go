@@ -6,4 +6,5 @@ type UserWrite struct {
 	New    bool         // add the user
 	Change UserChange   // the fields of a new user, or the changed ones
 	Quota  *QuotaLimits // the account's own limits; nil: unchanged
+	Added  *User        // if set, a successful write stores the new user there
 }

@@ -21,7 +21,18 @@ const opRemove = "remove user"
 
 // RemoveUser implements mailstore.Users.
 func (s *Store) RemoveUser(ctx context.Context, name string) error {
-	return s.remove(ctx, func(t Tx) (mailbox.User, error) { return lockNamed(t, opRemove, name) })
+	return s.RemoveUserIf(ctx, name, nil)
+}
+
+// RemoveUserIf implements mailstore.Users.
+func (s *Store) RemoveUserIf(ctx context.Context, name string, check func(mailbox.User) error) error {
+	return s.remove(ctx, func(t Tx) (mailbox.User, error) {
+		u, err := lockNamed(t, opRemove, name)
+		if err != nil || check == nil {
+			return u, err
+		}
+		return u, check(u)
+	})
 }
 
 // RemoveAccount removes the user of the account with this ID. Unlike RemoveUser, it cannot remove

@@ -141,6 +141,8 @@ func run(t *testing.T, without map[string]string, events bool, open func(t *test
 		{name: "remove user", test: testRemoveUser},
 		{name: "log out", test: testLogOut},
 		{name: "app passwords", test: testAppPasswords},
+		{name: "user pages", test: testUserPages},
+		{name: "user preconditions", test: testUserPreconditions},
 		{name: "console logins", test: testConsoleLogins},
 		{name: "last logins", opts: Options{RemovedRetention: time.Hour}, test: testLastLogins},
 		{name: "rename user", test: testRenameUser},
