@@ -53,3 +53,48 @@ func TestPlansForEmptyTables(t *testing.T) {
 		t.Errorf("body of %d bytes", len(b))
 	}
 }
+
+// addUserRows adds the rows that a list of users reads, which is much faster than adding whole accounts.
+func addUserRows(t testing.TB, s *Store, count int) {
+	const add = `WITH added AS (
+			INSERT INTO accounts (id, uidvalidity, storage, messages)
+			SELECT decode(md5(i::text), 'hex'), 0, 0, 0 FROM generate_series(1, $1::bigint) i RETURNING account
+		), named AS (
+			INSERT INTO names (name, username) SELECT account || '@example.org', account || '@example.org' FROM added
+		)
+		INSERT INTO users (name, account, password, disabled, admin, created)
+		SELECT account || '@example.org', account, '', false, false, 0 FROM added`
+	if err := s.exec(t.Context(), "add users", add, int64(count)); err != nil {
+		t.Fatal(err)
+	}
+}
+
+// TestPlanForUserPages: a page reads no other users, with the plan for empty tables and with that for full ones.
+func TestPlanForUserPages(t *testing.T) {
+	const users, limit = 5000, 10
+	s := open(t, Options{Connections: 1})
+	page := stmt{SQL: records.UserPageQuery, Args: []any{"4", int64(limit)}, Scan: func(records.Row) error { return nil }}
+	rowsRead := func() int64 {
+		var sums []int64
+		count := stmt{
+			SQL: `SELECT sum(pg_stat_get_xact_tuples_returned(oid))::bigint FROM pg_class
+				WHERE relnamespace = current_schema()::regnamespace AND relkind IN ('r', 'i')`,
+			Scan: records.Column(&sums),
+		}
+		if err := s.readAll(t.Context(), "count rows", []stmt{count, page, count}); err != nil {
+			t.Fatal(err)
+		}
+		return sums[1] - sums[0]
+	}
+	rowsRead()
+	addUserRows(t, s, users)
+	planned := rowsRead()
+	if err := s.exec(t.Context(), "analyze", `ANALYZE users, names, accounts`); err != nil {
+		t.Fatal(err)
+	}
+	for plan, n := range map[string]int64{"empty": planned, "full": rowsRead()} {
+		if n < limit || n > 10*limit {
+			t.Errorf("plan for %s tables: %d rows read for %d users", plan, n, limit)
+		}
+	}
+}
