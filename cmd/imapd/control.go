@@ -10,9 +10,11 @@ import (
 	"github.com/rs/zerolog"
 
 	"github.com/starling-mail/starling/internal/admin"
+	"github.com/starling-mail/starling/internal/admin/sievescripts"
 	"github.com/starling-mail/starling/internal/base/pause"
 	"github.com/starling-mail/starling/internal/config"
 	"github.com/starling-mail/starling/internal/node"
+	"github.com/starling-mail/starling/internal/setup"
 	"github.com/starling-mail/starling/internal/telemetry/serverlog"
 	"github.com/starling-mail/starling/mailbox"
 )
@@ -111,7 +113,11 @@ func openControl(ctx context.Context, c *config.Config, a *app) (*admin.Service,
 			return client.Service, nil
 		}
 		log, _ := serverlog.New(unguarded(a.stderr), config.Server{LogFormat: "console", LogLevel: zerolog.LevelWarnValue})
-		if s, err := node.OpenAdmin(ctx, c, log); mailbox.KindOf(err) != mailbox.InUse {
+		s, err := node.OpenAdmin(ctx, c, log)
+		if err == nil {
+			s.Scripts = func() *sievescripts.Dir { return setup.ScriptsForServer(c, a.configFile) }
+		}
+		if mailbox.KindOf(err) != mailbox.InUse {
 			return s, err
 		}
 		if time.Now().After(deadline) {

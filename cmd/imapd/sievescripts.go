@@ -2,7 +2,6 @@ package main
 
 import (
 	"fmt"
-	"maps"
 	"slices"
 	"strings"
 
@@ -10,7 +9,6 @@ import (
 	"github.com/starling-mail/starling/internal/admin/sievescripts"
 	"github.com/starling-mail/starling/internal/node"
 	"github.com/starling-mail/starling/internal/setup"
-	"github.com/starling-mail/starling/mailbox"
 )
 
 // withScripts calls change if "imapd setup --sieve" has been run. The server usually has no
@@ -46,35 +44,29 @@ func (a *app) originOf(name string) string {
 	return origin
 }
 
-// setAsideLeftScripts moves the scripts that the console has had to leave under names without a user.
-// It must precede each command that gives somebody a name.
+// setAsideLeftScripts moves the scripts that the server has had to leave under names without a user.
+// Otherwise it would refuse to give these names away.
 func (a *app) setAsideLeftScripts() error {
-	s := a.sieveScripts()
-	if s == nil {
+	dir := a.sieveScripts()
+	if dir == nil {
 		return nil
 	}
-	left, err := do(a, admin.LeftScripts{})
-	if mailbox.KindOf(err) == mailbox.Cannot { // the server has no store
-		return nil
-	}
-	if err != nil || len(left) == 0 {
-		return err
-	}
-	settled := slices.Collect(maps.Keys(left))
-	users, err := do(a, admin.ListUsers{})
+	c, err := a.control()
 	if err != nil {
 		return err
 	}
-	for _, u := range users { // an earlier version may have given the names away
-		for _, name := range append(u.Aliases, u.Name) {
-			delete(left, name)
-		}
+	return c.SetAsideScripts(c.ctx, dir)
+}
+
+// followScripts is withScripts after a change that takes names from users. It also frees these names.
+func (a *app) followScripts(change func(*sievescripts.Dir) error) error {
+	if err := a.withScripts(change); err != nil {
+		return err
 	}
-	if err := s.RemoveEach(left); err != nil {
-		return fmt.Errorf("the Sieve scripts of removed users in %s cannot be set aside; run the command as root: %w", s.Root, err)
+	if err := a.setAsideLeftScripts(); err != nil { // the names stay reserved
+		a.warn(err.Error())
 	}
-	_, err = do(a, admin.LeftScripts{Remove: settled})
-	return err
+	return nil
 }
 
 // refuseAdminCatchAll returns an error if aliases would give an administrator a catch-all, although

@@ -73,7 +73,7 @@ listen = [{ address = "unix:lmtp.sock", protocol = "lmtp" }]`, dataDir)
 		if err != nil {
 			t.Fatal(err)
 		}
-		a.warnOfRoute("ada@example.org")
+		a.warnAfterLock("ada@example.org")
 		a.endControl()
 		if strings.Contains(stderr.String(), "doveadm kick ada@example.org") != hasSieve {
 			t.Errorf("with Sieve %t: got %q", hasSieve, stderr.String())

@@ -20,7 +20,7 @@ func (a *app) userAppPassword() *cobra.Command {
 		Short: "Add, list and revoke passwords for single devices",
 		Long: `Add, list and revoke app passwords: additional passwords of a user, for single devices and programs.
 If a device is lost, revoke its password. All other devices keep theirs.`,
-	}, a.warningOfBackend(a.appPasswordAdd()), a.appPasswordList(), a.appPasswordRevoke())
+	}, a.warningOfBackend(a.appPasswordAdd(), admin.LoginRoute.NewAppPasswordNote), a.appPasswordList(), a.appPasswordRevoke())
 }
 
 func (a *app) appPasswordAdd() *cobra.Command {

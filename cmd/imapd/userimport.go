@@ -117,7 +117,7 @@ func (a *app) importUserList(list *userlist.List, f userImport) error {
 			return fmt.Errorf("%w\nImported so far: %s. "+
 				"To continue, run the command again with --existing skip", err, display.Count(done, "user"))
 		}
-		if err := a.withScripts(func(s *sievescripts.Dir) error { return s.KeepImportedLinks(listings) }); err != nil {
+		if err := a.followScripts(func(s *sievescripts.Dir) error { return s.KeepImportedLinks(listings) }); err != nil {
 			return err
 		}
 		done += len(batch)

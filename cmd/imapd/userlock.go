@@ -6,7 +6,6 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/starling-mail/starling/internal/admin"
-	"github.com/starling-mail/starling/internal/base/display"
 )
 
 func (a *app) userLock() *cobra.Command {
@@ -28,7 +27,7 @@ Only "imapd user enable" lifts the lock. A new password or an import does not.`,
 			if locked.Created {
 				a.warn(args[0] + " had no account yet, and now has a locked one: check the spelling")
 			}
-			a.warnOfRoute(args[0])
+			a.warnAfterLock(args[0])
 			return a.tellLoggedOut(args[0])
 		},
 	}
@@ -47,7 +46,7 @@ for some days. Stored mail is kept. To go on receiving mail, use "imapd user loc
 			if err := change(a, admin.SetDisabled{User: args[0], Disabled: true}); err != nil {
 				return err
 			}
-			a.warnOfRoute(args[0])
+			a.warnAfterLock(args[0])
 			return a.tellLoggedOut(args[0])
 		},
 	}
@@ -65,21 +64,27 @@ func (a *app) userEnable() *cobra.Command {
 	}
 }
 
-// warnOfRoute names the access that the user keeps through another name, at the MTA, or at the
-// Dovecot that filters mail.
-func (a *app) warnOfRoute(user string) {
-	route, _ := do(a, admin.GetLoginRoute{User: user}) // the command itself has succeeded
-	if len(route.OtherHolders) > 0 {
-		a.warn("because of strip_domain, the app passwords of " + quoteAll(route.OtherHolders) +
-			` open the same account: run "imapd user lock" for these names too`)
+// loginRoute returns the route of a user for warnings, and the zero route after an error.
+func (a *app) loginRoute(user string) admin.LoginRoute {
+	route, _ := do(a, admin.GetLoginRoute{User: user})   // the command itself has succeeded
+	route.Sieve = route.Sieve || a.sieveScripts() != nil // root may see more than the server
+	return route
+}
+
+// warnOfAll prints the notes that are not empty.
+func (a *app) warnOfAll(notes ...string) {
+	for _, note := range notes {
+		if note != "" {
+			a.warn(note)
+		}
 	}
-	if route.MTASubmission {
-		a.warn("your MTA serves submission itself, so its open connections can go on sending: " +
-			"see docs/guides/users.md#end-a-users-access")
-	}
-	if a.sieveScripts() != nil {
-		a.warn(fmt.Sprintf(`POP3 and ManageSieve sessions at Dovecot stay open: run "doveadm kick %s"`, display.ShellWord(user)))
-	}
+}
+
+// warnAfterLock names the access that a locked or disabled user keeps.
+func (a *app) warnAfterLock(user string) {
+	route := a.loginRoute(user)
+	a.warnOfAll(route.OtherAccessNotes(user)...)
+	a.warnOfAll(route.BackendNote(a.normalized(user)))
 }
 
 // warnOfRemainingAccess names the access to a user's mail that a kick leaves.
@@ -88,13 +93,20 @@ func (a *app) warnOfRemainingAccess(user string) {
 	if err != nil {
 		a.warn(fmt.Sprintf("cannot check for app passwords and other names of %s: %v", user, err))
 	}
-	if len(left.AppPasswords) > 0 {
-		const format = `%s still has these app passwords: %s. "imapd user lock %[3]s" refuses them all, ` +
-			`and "imapd user app-password revoke %[3]s NAME" ends one`
-		a.warn(fmt.Sprintf(format, left.User, quoteAll(left.AppPasswords), display.ShellWord(left.User)))
+	a.warnOfAll(left.Notes()...)
+	a.warnOfAll(a.loginRoute(user).OtherAccessNotes(user)...)
+}
+
+// warningOfBackend makes a command print a note on the route of the user in its first argument.
+func (a *app) warningOfBackend(cmd *cobra.Command, note func(admin.LoginRoute, string) string) *cobra.Command {
+	run := cmd.RunE
+	cmd.RunE = func(cmd *cobra.Command, args []string) error {
+		err := run(cmd, args)
+		if err == nil {
+			user := a.normalized(args[0])
+			a.warnOfAll(note(a.loginRoute(user), user))
+		}
+		return err
 	}
-	if len(left.OtherNames) > 0 {
-		a.warn("still connected, perhaps to the same account: " + quoteAll(left.OtherNames) + ". Kick these names too")
-	}
-	a.warnOfRoute(user)
+	return cmd
 }

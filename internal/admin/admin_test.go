@@ -54,7 +54,7 @@ func (d *delivered) Deliver(_ context.Context, to, from string, r io.Reader) err
 // newService returns a Service with an empty store.
 func newService(t *testing.T) *Service {
 	t.Helper()
-	store, err := emptystore.Open(t, sqlite.Options{})
+	store, err := emptystore.Open(t, sqlite.Options{RemovedRetention: time.Hour})
 	if err != nil {
 		t.Fatal(err)
 	}

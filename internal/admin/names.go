@@ -3,6 +3,7 @@ package admin
 import (
 	"context"
 	"fmt"
+	"slices"
 
 	"github.com/starling-mail/starling/internal/admin/addresslist"
 	"github.com/starling-mail/starling/internal/auth"
@@ -59,4 +60,26 @@ func (s *Service) moveNameRights(ctx context.Context, renamed ...auth.Renamed) e
 		}
 	}
 	return nil
+}
+
+// namesOf returns the login name of a user, and then the aliases.
+func namesOf(u mailbox.User) []string { return append([]string{u.Name}, u.Aliases...) }
+
+// without returns the names that are not among the others.
+func without(names, others []string) []string {
+	return slices.DeleteFunc(slices.Clone(names), func(name string) bool { return slices.Contains(others, name) })
+}
+
+// normalizeAll returns a sorted set of normalised names.
+func (s *Service) normalizeAll(typed []string) ([]string, error) {
+	var names []string
+	for _, text := range typed {
+		name, err := s.Names.Normalize(text)
+		if err != nil {
+			return nil, fmt.Errorf("%+q: %w", text, err)
+		}
+		names = append(names, name)
+	}
+	slices.Sort(names)
+	return slices.Compact(names), nil
 }

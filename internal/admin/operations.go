@@ -17,6 +17,8 @@ var operations = []handler{
 	answers[LockUser]("PUT /v1/users/{user}/lock", "user lock"),
 	answers[GetLoginRoute]("GET /v1/users/{user}/login-route", ""),
 	answers[SetAliases]("PUT /v1/users/{user}/aliases", "user aliases"),
+	answers[AddAliases]("POST /v1/users/{user}/aliases", "user aliases"),
+	answers[RemoveAliases]("DELETE /v1/users/{user}/aliases", "user aliases"),
 	answers[ListAppPasswords]("GET /v1/users/{user}/app-passwords", ""),
 	answers[AddAppPassword]("POST /v1/users/{user}/app-passwords", "user app-password add"),
 	answers[RevokeAppPassword]("DELETE /v1/users/{user}/app-passwords", "user app-password revoke"),

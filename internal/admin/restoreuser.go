@@ -66,6 +66,9 @@ func (o RestoreUserFrom) do(ctx context.Context, s *Service) (_ User, err error)
 		text := "in this backup, " + name + " is an alias of " + old.Name + ", but an earlier one may have a user of this name"
 		return User{}, &mailbox.Error{Kind: mailbox.Cannot, Op: opRestoreUser, Text: text}
 	}
+	if err := s.claimRestored(ctx, backup, old, newName); err != nil {
+		return User{}, err
+	}
 	r := userRestorer{from: backup, to: s.Store, old: old, boxes: make(map[mailbox.ID]mailbox.ID)}
 	if err := r.begin(ctx, newName, o.Folder); err != nil {
 		return User{}, err

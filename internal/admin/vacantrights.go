@@ -57,3 +57,27 @@ func (ListVacantRights) do(ctx context.Context, s *Service) ([]VacantRights, err
 	})
 	return list, nil
 }
+
+// revokeVacantRights takes away the rights that were given to these names, unless a user has the name.
+func (s *Service) revokeVacantRights(ctx context.Context, names []string) error {
+	if len(names) == 0 {
+		return nil
+	}
+	acl, err := s.Store.ACL(ctx) // first, so that it has no rights of a user who gets the name meanwhile
+	if err != nil {
+		return err
+	}
+	for _, g := range acl.Grants {
+		if !slices.Contains(names, g.To.Group) || mailbox.IsGroup(g.To.Group) {
+			continue
+		}
+		_, err := s.Store.User(ctx, g.To.Group)
+		if mailbox.KindOf(err) == mailbox.NonExistent {
+			err = s.Store.ChangeRights(ctx, mailbox.RightsChange{Mailbox: g.Mailbox, Owner: g.Owner, To: g.To, Remove: g.Rights})
+		}
+		if err != nil && mailbox.KindOf(err) != mailbox.NonExistent { // the mailbox may be gone
+			return err
+		}
+	}
+	return nil
+}

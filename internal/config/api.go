@@ -31,8 +31,12 @@ type APIToken struct {
 	// The token itself, which must have at least 32 random characters. Generate one with
 	// `openssl rand -hex 32`.
 	Secret string `toml:"secret" secret:"yes" required:"yes"`
-	// Which requests the token may make: `read` allows only GET, and `write` allows all.
+	// Which requests about the status, servers and connections the token may make: `read` allows only
+	// GET, and `write` allows all.
 	Access string `toml:"access" default:"read" oneof:"read write"`
+	// Whether the token may list and read accounts, or also add, change and remove them, whatever
+	// `access` is. With `write` it can set passwords, and so read everybody's mail.
+	Accounts string `toml:"accounts" default:"none" oneof:"none read write"`
 }
 
 // bearerToken matches the tokens of RFC 6750 §2.1 that are too long to be guessed.

@@ -27,6 +27,12 @@ func (s *Server) serveAPI(ctx context.Context, ln net.Listener) error {
 
 func (s *Server) apiTokens() []httpapi.Token {
 	return mapped(s.config.Load().API.Tokens, func(t config.APIToken) httpapi.Token {
-		return httpapi.Token{Name: t.Name, Secret: t.Secret, MayWrite: t.Access == "write"}
+		return httpapi.Token{
+			Name:             t.Name,
+			Secret:           t.Secret,
+			MayWrite:         t.Access == "write",
+			MayReadAccounts:  t.Accounts == "read" || t.Accounts == "write",
+			MayWriteAccounts: t.Accounts == "write",
+		}
 	})
 }

@@ -20,6 +20,9 @@ import (
 const (
 	readingToken = "reading-0123456789abcdef0123456789abcdef"
 	writingToken = "writing-0123456789abcdef0123456789abcdef"
+	// These tokens have the key accounts.
+	reportsToken = "reports-0123456789abcdef0123456789abcdef"
+	signupToken  = "signups-0123456789abcdef0123456789abcdef"
 
 	apiKeys = `
 		tls.certificates = [{ cert = "a.crt", key = "a.key" }]
@@ -29,24 +32,30 @@ const (
 	`
 )
 
-// openAPI has the parts of the OpenAPI file that describe answers.
+// openAPI has the parts of the OpenAPI file that describe bodies.
 type openAPI struct {
-	Paths      map[string]struct{ Get, Put, Post, Delete *apiOperation }
+	Paths      map[string]struct{ Get, Put, Post, Patch, Delete *apiOperation }
 	Components struct{ Schemas map[string]*apiSchema }
 }
 
 type apiOperation struct {
-	Responses map[string]struct {
-		Content map[string]struct{ Schema *apiSchema }
-	}
+	RequestBody apiBody `yaml:"requestBody"`
+	Responses   map[string]apiBody
 }
 
+type apiBody struct {
+	Content map[string]struct{ Schema *apiSchema }
+}
+
+func (b apiBody) schema() *apiSchema { return b.Content["application/json"].Schema }
+
 type apiSchema struct {
-	Ref        string `yaml:"$ref"`
-	Type       string
-	Required   []string
-	Properties map[string]*apiSchema
-	Items      *apiSchema
+	Ref         string `yaml:"$ref"`
+	Type        string
+	Description string
+	Required    []string
+	Properties  map[string]*apiSchema
+	Items       *apiSchema
 }
 
 // An apiSite has the API, and a connected local user ada.
@@ -65,8 +74,9 @@ func runAPISite(t *testing.T) *apiSite {
 	s.must(yaml.Unmarshal(text, &s.spec))
 	s.selfSigned("a")
 	s.keys = fmt.Sprintf(apiKeys, runSite(t, "").Addresses()["imap"])
-	const tokens = `api.token = [{ name = "monitor", secret = %q }, { name = "panel", secret = %q, access = "write" }]`
-	s.start(s.configureInstead(s.keys+fmt.Sprintf(tokens, readingToken, writingToken)), Options{})
+	const tokens = `api.token = [{ name = "monitor", secret = %q }, { name = "panel", secret = %q, access = "write" },
+		{ name = "reports", secret = %q, accounts = "read" }, { name = "signup", secret = %q, accounts = "write" }]`
+	s.start(s.configureInstead(s.keys+fmt.Sprintf(tokens, readingToken, writingToken, reportsToken, signupToken)), Options{})
 	s.client = &http.Client{Transport: &http.Transport{TLSClientConfig: &tls.Config{InsecureSkipVerify: true}}}
 	t.Cleanup(s.client.CloseIdleConnections)
 	administer(s.testSite, admin.NewUser{Name: "ada", Password: "a long password"})
@@ -92,9 +102,14 @@ func (s *apiSite) call(token, request string, status int) (answer any) {
 		s.t.Errorf("%s with token %q: %s %v, want %d", request, token, response.Status, answer, status)
 	} else if status != http.StatusOK {
 		s.conforms(request, answer, s.spec.Components.Schemas["Error"])
+		if !strings.Contains(s.spec.Components.Schemas["Error"].Properties["code"].Description, " "+codeOf(answer)) {
+			s.t.Errorf("%s: the code of %v is not in the OpenAPI file", request, answer)
+		}
 	}
 	return answer
 }
+
+func codeOf(answer any) string { return fmt.Sprint(answer.(map[string]any)["code"]) }
 
 // conforms checks a value against a schema, which must describe all its fields.
 func (s *apiSite) conforms(place string, value any, schema *apiSchema) {
@@ -138,7 +153,7 @@ func TestAPIRoutes(t *testing.T) {
 	s := runAPISite(t)
 	untried := make(map[string]*apiOperation)
 	for route, p := range s.spec.Paths {
-		for method, op := range map[string]*apiOperation{"GET": p.Get, "PUT": p.Put, "POST": p.Post, "DELETE": p.Delete} {
+		for method, op := range map[string]*apiOperation{"GET": p.Get, "PUT": p.Put, "POST": p.Post, "PATCH": p.Patch, "DELETE": p.Delete} {
 			if op != nil {
 				untried[method+" "+route] = op
 			} else {
@@ -147,6 +162,9 @@ func TestAPIRoutes(t *testing.T) {
 		}
 	}
 	operations := maps.Clone(untried)
+	for _, route := range s.tryAccountRoutes(operations) {
+		delete(untried, route)
+	}
 	s.connectTo("imap").do("LOGIN ada wrong")
 
 	for _, step := range []struct{ route, name, body, want string }{
@@ -173,9 +191,10 @@ func TestAPIRoutes(t *testing.T) {
 			s.call(readingToken, request, http.StatusOK)
 		} else {
 			s.call(readingToken, request, http.StatusForbidden)
+			s.call(signupToken, request, http.StatusForbidden)
 		}
 		answer := s.call(writingToken, request, http.StatusOK)
-		s.conforms(request, answer, operations[step.route].Responses["200"].Content["application/json"].Schema)
+		s.conforms(request, answer, operations[step.route].Responses["200"].schema())
 		if !strings.Contains(fmt.Sprint(answer), step.want) {
 			t.Errorf("%s: got %v, want %s", request, answer, step.want)
 		}

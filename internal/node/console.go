@@ -29,7 +29,6 @@ func (s *Server) serveConsole(ctx context.Context, ln net.Listener) error {
 		Activity:        s.activity,
 		Hasher:          s.hasher,
 		OtherRecipients: len(c.Auth.Sources) > 0 || len(c.Upstreams) > 0,
-		Scripts:         s.scripts,
 		Programs:        s.clientSettings(c.Autoconfig),
 		ExpiryWarning:   c.TLS.ExpiryWarning,
 		Log:             s.log,

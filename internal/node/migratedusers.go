@@ -74,6 +74,7 @@ func (n *storeStage) recordEffect(placementOf placementFinder) func(context.Cont
 			return effect, err
 		}
 		effect.User = record.User
+		effect.Unfinished = record.Migration.Unfinished()
 		effect.Backend = record.Place.Upstream()
 		if missing && record.Place == placement.Local {
 			effect.Deferral, err = n.explainMissing(ctx, name, record)

@@ -19,6 +19,11 @@ type bridgedSite struct{ *node.Node }
 
 // startBridgedSite starts a Dovecot that admits only the user ada. Its master passdb has these further settings.
 func startBridgedSite(t *testing.T, masterSettings string, cache bool) bridgedSite {
+	return startBridgedSiteWith(t, masterSettings, cache, node.Settings{})
+}
+
+// startBridgedSiteWith also takes settings of the node.
+func startBridgedSiteWith(t *testing.T, masterSettings string, cache bool, settings node.Settings) bridgedSite {
 	series, err := dovecot.Series()
 	e2e.Must(t, err)
 	dir := e2e.PublicFolder(t)
@@ -38,7 +43,8 @@ func startBridgedSite(t *testing.T, masterSettings string, cache bool) bridgedSi
 	}
 	d := e2e.StartDovecot(t, dovecot.Config{Trusts: true, Extra: extra}, "ada")
 
-	n := e2e.NewProxyNode(t, d, node.Settings{"auth": {"throttle": false}}, map[string]any{
+	settings["auth"] = map[string]any{"throttle": false}
+	n := e2e.NewProxyNode(t, d, settings, map[string]any{
 		"login": "master", "master_user": "starling", "master_password": "master", "app_passwords": "allow",
 	})
 	e2e.Serve(t, n)

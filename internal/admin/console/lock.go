@@ -1,7 +1,7 @@
 package console
 
 import (
-	"strings"
+	"slices"
 
 	"github.com/starling-mail/starling/internal/admin"
 	"github.com/starling-mail/starling/mailbox"
@@ -36,45 +36,37 @@ func (v *request) reconnectDetails() (string, error) {
 
 func (v *request) lockUser() (string, error) {
 	_, err := do(v, admin.LockUser{User: v.field("user")})
-	return "The user is locked." + v.routeNote(v.field("user")), err
+	return "The user is locked." + v.lockNote(v.field("user")), err
 }
 
 func (v *request) disableUser() (string, error) {
 	err := change(v, admin.SetDisabled{User: v.field("user"), Disabled: true})
-	return "The user is disabled." + v.routeNote(v.field("user")), err
+	return "The user is disabled." + v.lockNote(v.field("user")), err
 }
 
-// routeNote returns sentences on the other servers at which a user keeps access, or "".
-func (v *request) routeNote(user string) (note string) {
+// lockNote returns sentences on the access that a locked or disabled user keeps, or "".
+func (v *request) lockNote(user string) string {
 	route, _ := do(v, admin.GetLoginRoute{User: user}) // it fails only for an invalid name
-	if route.Backend != "" {
-		note += " The backend " + route.Backend + " checks the user's own password, which stays valid until you change it there."
-	}
-	if len(route.OtherHolders) > 0 {
-		note += " The app passwords of " + strings.Join(route.OtherHolders, ", ") + " open the same account."
-	}
-	if route.MTASubmission {
-		note += " Connections that are open at your MTA can go on sending."
-	}
-	if v.o.Scripts != nil && v.o.Scripts() != nil {
-		note += " POP3 and ManageSieve sessions at Dovecot stay open until you run “doveadm kick”."
-	}
-	return note
+	return sentences(user, append([]string{route.BackendNote(user)}, route.OtherAccessNotes(user)...))
 }
 
 // remainingAccessNote returns sentences on the access that ending a user's connections leaves, or "".
-func (v *request) remainingAccessNote(user string) (note string) {
+func (v *request) remainingAccessNote(user string) string {
 	left, err := do(v, admin.GetRemainingAccess{User: user})
 	if err != nil {
 		return " Whether the user has app passwords, or clients under other names, cannot be checked at the moment."
 	}
-	if len(left.AppPasswords) > 0 {
-		note += " The user still has " + plural(len(left.AppPasswords), "app password") + "."
+	route, _ := do(v, admin.GetLoginRoute{User: user}) // it fails only for an invalid name
+	// The lists of names come last, because a long notice is cut off.
+	return sentences(left.User, slices.Concat([]string{route.OwnPasswordNote()}, route.OtherAccessNotes(user), left.Notes()))
+}
+
+// sentences joins the notes on a user that are not empty. Each has a space before it.
+func sentences(user string, notes []string) (text string) {
+	for _, note := range notes {
+		if note != "" {
+			text += " " + sentence(note, user)
+		}
 	}
-	if len(left.OtherNames) > 0 {
-		const most = 5 // the note must fit into a cookie
-		names := left.OtherNames[:min(len(left.OtherNames), most)]
-		note += " Still connected, perhaps to the same account: " + strings.Join(names, ", ") + "."
-	}
-	return note + v.routeNote(user)
+	return text
 }

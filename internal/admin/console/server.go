@@ -11,7 +11,6 @@ import (
 	"github.com/rs/zerolog"
 
 	"github.com/starling-mail/starling/internal/admin"
-	"github.com/starling-mail/starling/internal/admin/sievescripts"
 	"github.com/starling-mail/starling/internal/auth"
 	"github.com/starling-mail/starling/internal/frontend/autoconfig"
 	"github.com/starling-mail/starling/internal/status"
@@ -45,8 +44,6 @@ type Options struct {
 	Missing func() []string
 	// Activity, if set, asks these nodes for the latest changes of mailboxes.
 	Activity func(ctx context.Context, nodes []string) status.Activity
-	// Scripts, if set, returns this node's directory of Sieve scripts, or nil.
-	Scripts func() *sievescripts.Dir
 	// OtherRecipients says that a login source or a backend may know addresses that the store lacks.
 	OtherRecipients bool
 

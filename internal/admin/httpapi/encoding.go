@@ -2,20 +2,48 @@ package httpapi
 
 import (
 	"bytes"
+	"cmp"
 	"encoding/json"
-	"errors"
-	"fmt"
 	"io"
 	"net/http"
+	"net/url"
 	"strings"
+
+	"github.com/rs/zerolog"
 
 	"github.com/starling-mail/starling/mailbox"
 )
 
-// arguments are the names in a request.
+// arguments are the values in a request.
 type arguments struct {
-	user   string
-	server string // in the path, or the target of a move
+	user        string
+	server      string // in the path, or the target of a move
+	appPassword string // the name in the path
+
+	// Only for the routes of accounts.
+	query      url.Values
+	account    mailbox.AccountID
+	fields     accountFields
+	fieldNames []string // sorted
+}
+
+// describe adds the names in a request to a log line. Of the other fields, it adds no value.
+func (a arguments) describe(line zerolog.Context) zerolog.Context {
+	user := cmp.Or(a.user, a.fields.Name)
+	if user != "" {
+		line = line.Str("user", user)
+	}
+	if a.server != "" {
+		line = line.Str("server", a.server)
+	}
+	appPassword := cmp.Or(a.appPassword, a.fields.Name)
+	if a.user != "" && appPassword != "" {
+		line = line.Str("name", appPassword)
+	}
+	if len(a.fieldNames) > 0 {
+		line = line.Strs("fields", a.fieldNames)
+	}
+	return line
 }
 
 // maxBody is the largest size of a request's body, in bytes.
@@ -23,12 +51,16 @@ const maxBody = 4 << 10
 
 // readArguments returns the names in the path even after an error, for the log.
 func readArguments(r *http.Request, op operation) (arguments, error) {
-	args := arguments{user: r.PathValue("user"), server: r.PathValue("server")}
-	if r.URL.RawQuery != "" {
+	args := arguments{user: r.PathValue("user"), server: r.PathValue("server"), appPassword: r.PathValue("name")}
+	if r.URL.RawQuery != "" && op.query == nil {
 		return args, badRequest("query parameters are not allowed")
 	}
 	if strings.ContainsAny(args.user, "*?") {
 		return args, badRequest("wildcards are not allowed: name one user")
+	}
+	if op.accounts {
+		err := args.readAccountRequest(r, op)
+		return args, err
 	}
 	fields, err := readFields(r.Body)
 	if err != nil {
@@ -48,54 +80,28 @@ func readArguments(r *http.Request, op operation) (arguments, error) {
 	return args, nil
 }
 
-// readFields reads a JSON object, or an empty body.
-func readFields(body io.Reader) (fields map[string]any, err error) {
-	text, err := io.ReadAll(io.LimitReader(body, maxBody+1))
+// readBody returns a body of at most limit bytes, without the white space around it.
+func readBody(body io.Reader, limit int) ([]byte, error) {
+	text, err := io.ReadAll(io.LimitReader(body, int64(limit)+1))
 	switch {
 	case err != nil:
 		return nil, badRequest("the body cannot be read: %v", err)
-	case len(text) > maxBody:
+	case len(text) > limit:
 		return nil, requestError{http.StatusRequestEntityTooLarge, "the body is too large"}
-	case len(bytes.TrimSpace(text)) == 0:
-		return nil, nil
+	}
+	return bytes.TrimSpace(text), nil
+}
+
+// readFields reads a JSON object, or an empty body.
+func readFields(body io.Reader) (fields map[string]any, err error) {
+	text, err := readBody(body, maxBody)
+	if len(text) == 0 {
+		return nil, err
 	}
 	if err := json.Unmarshal(text, &fields); err != nil {
 		return nil, badRequest("the body is not a JSON object")
 	}
 	return fields, nil
-}
-
-// A requestError refuses a request before its operation runs.
-type requestError struct {
-	status int
-	text   string
-}
-
-func (e requestError) Error() string { return e.text }
-
-func badRequest(format string, values ...any) error {
-	return requestError{http.StatusBadRequest, fmt.Sprintf(format, values...)}
-}
-
-func statusOf(err error) int {
-	if refusal, ok := errors.AsType[requestError](err); ok {
-		return refusal.status
-	}
-	switch mailbox.KindOf(err) {
-	case mailbox.Cannot, mailbox.TooBig:
-		return http.StatusBadRequest
-	case mailbox.NonExistent:
-		return http.StatusNotFound
-	case mailbox.InUse, mailbox.NoPerm: // such as a disabled user; 403 would blame the token
-		return http.StatusConflict
-	case mailbox.Unavailable:
-		return http.StatusServiceUnavailable
-	}
-	return http.StatusInternalServerError
-}
-
-func writeError(w http.ResponseWriter, err error) {
-	writeJSON(w, statusOf(err), map[string]string{"error": err.Error()})
 }
 
 func writeJSON(w http.ResponseWriter, status int, answer any) {

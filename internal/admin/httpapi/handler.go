@@ -1,9 +1,10 @@
-// Package httpapi offers a few operations of package admin to control panels and scripts. Unlike the
-// control socket, it needs a token, reads no mail, returns no secret, and refuses all input that it does
-// not understand. docs/reference/openapi.yaml describes it.
+// Package httpapi offers some operations of package admin to control panels and scripts. Unlike the
+// control socket, it needs a token, reads no mail, returns no stored secret, and refuses all input that it
+// does not understand. docs/reference/openapi.yaml describes it.
 package httpapi
 
 import (
+	"cmp"
 	"crypto/sha256"
 	"crypto/subtle"
 	"maps"
@@ -23,7 +24,23 @@ import (
 type Token struct {
 	Name     string // for the log
 	Secret   string
-	MayWrite bool
+	MayWrite bool // on the routes that are not about accounts
+
+	MayReadAccounts, MayWriteAccounts bool
+}
+
+// authorize returns an error if the token must not make a request.
+func (t Token) authorize(method string, op operation) error {
+	writes := method != http.MethodGet
+	switch {
+	case op.accounts && !t.MayReadAccounts:
+		return requestError{http.StatusForbidden, `this token has accounts = "none"`}
+	case op.accounts && writes && !t.MayWriteAccounts:
+		return requestError{http.StatusForbidden, "this token may only read accounts"}
+	case !op.accounts && writes && !t.MayWrite:
+		return requestError{http.StatusForbidden, "this token may only read"}
+	}
+	return nil
 }
 
 // Options configure the handler. All fields must be set.
@@ -93,22 +110,16 @@ func (h *handler) authenticate(r *http.Request) (Token, bool) {
 func (h *handler) run(w http.ResponseWriter, r *http.Request, op operation, token Token) {
 	var answer any
 	args, err := readArguments(r, op)
-	if r.Method != http.MethodGet && !token.MayWrite {
-		err = requestError{http.StatusForbidden, "this token may only read"}
-	}
+	err = cmp.Or(token.authorize(r.Method, op), err)
 	if err == nil {
 		answer, err = op.run(r.Context(), h.Admin, args)
 	}
 
 	line := h.Log.With().Str("token", token.Name).Str("remote", hostport.Host(r.RemoteAddr)).Str("command", op.command)
-	if args.user != "" {
-		line = line.Str("user", args.user)
-	}
-	if args.server != "" {
-		line = line.Str("server", args.server)
-	}
+	line = args.describe(line)
 	if err != nil {
-		line = line.Bool("failed", true)
+		_, code := classify(err)
+		line = line.Bool("failed", true).Str("code", code)
 	}
 	log := line.Logger()
 	if r.Method == http.MethodGet { // doveadm -A asks once for each user

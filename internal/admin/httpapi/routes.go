@@ -13,6 +13,10 @@ type operation struct {
 	command   string // the subcommand with the same effect, for the log
 	run       runFunc
 	hasTarget bool // the body is {"to": SERVER}
+
+	accounts bool     // the token needs api.token.accounts instead of api.token.access
+	query    []string // the allowed parameters; if account_id is among them, it is required
+	fields   []string // the allowed fields of the body, with accounts
 }
 
 type runFunc func(context.Context, *admin.Service, arguments) (answer any, err error)
@@ -25,6 +29,25 @@ var routes = map[string]map[string]operation{
 	"/v1/servers/{server}/drain": {http.MethodPost: {command: "upstream drain", run: setState("draining")}},
 	"/v1/servers/{server}/down":  {http.MethodPost: {command: "upstream down", run: setState("down")}},
 	"/v1/servers/{server}/up":    {http.MethodPost: {command: "upstream up", run: setState("up")}},
+	"/v1/users": {
+		http.MethodGet:  {command: "user list", run: listAccounts, accounts: true, query: []string{"domain", "after", "limit"}},
+		http.MethodPost: {command: "user add", run: addAccount, accounts: true, fields: append([]string{"name"}, settings...)},
+	},
+	"/v1/users/{user}": {
+		http.MethodGet:    {command: "user list", run: getAccount, accounts: true},
+		http.MethodPatch:  accountChange("user change", changeAccount, settings...),
+		http.MethodDelete: accountChange("user remove", removeAccount),
+	},
+	"/v1/users/{user}/lock": {
+		http.MethodPut:    accountChange("user lock", setLock(true)),
+		http.MethodDelete: accountChange("user unlock", setLock(false)),
+	},
+	"/v1/users/{user}/app-passwords": {
+		http.MethodPost: accountChange("user app-password add", addAppPassword, "name", "protocols", "from"),
+	},
+	"/v1/users/{user}/app-passwords/{name}": {
+		http.MethodDelete: accountChange("user app-password revoke", revokeAppPassword),
+	},
 	"/v1/users/{user}/server": {
 		http.MethodGet:    {command: "upstream map", run: getServer},
 		http.MethodPut:    {command: "upstream move", run: move, hasTarget: true},

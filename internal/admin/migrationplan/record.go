@@ -58,4 +58,6 @@ type Effect struct {
 	User     string `json:"user,omitempty"`
 	Backend  string `json:"backend,omitempty"`  // that serves the user; empty for the built-in store
 	Deferral string `json:"deferral,omitempty"` // why mail for the missing account is deferred; may be empty
+	// Unfinished means that a migration of the user has begun, and was neither completed nor given up.
+	Unfinished bool `json:"unfinished,omitempty"`
 }

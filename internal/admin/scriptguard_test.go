@@ -1,0 +1,215 @@
+package admin
+
+import (
+	"context"
+	"os"
+	"path/filepath"
+	"slices"
+	"sync"
+	"testing"
+	"time"
+
+	"github.com/starling-mail/starling/internal/admin/sievescripts"
+	"github.com/starling-mail/starling/internal/auth"
+	"github.com/starling-mail/starling/internal/mailstore"
+	"github.com/starling-mail/starling/mailbox"
+)
+
+const (
+	leaver = "ann@example.org"
+	stayer = "bob@example.org"
+)
+
+// A step is an operation without its answer.
+type step func(context.Context, *Service) error
+
+func stepOf[Out any](o Operation[Out]) step {
+	return func(ctx context.Context, s *Service) error {
+		_, err := Do(ctx, s, o)
+		return err
+	}
+}
+
+func mustDo[Out any](t *testing.T, s *Service, o Operation[Out]) Out {
+	t.Helper()
+	out, err := Do(t.Context(), s, o)
+	if err != nil {
+		t.Fatal(err)
+	}
+	return out
+}
+
+func importing(u auth.ListedUser) step {
+	return stepOf(ImportUsers{Users: []auth.ListedUser{u}, Existing: auth.UpdateExisting})
+}
+
+func scriptsOn(nodes map[string]bool) func(context.Context) (map[string]bool, error) {
+	return func(context.Context) (map[string]bool, error) { return nodes, nil }
+}
+
+// addScripts gives the service a directory, in which the leaver has scripts. It returns their path.
+func addScripts(t *testing.T, s *Service) string {
+	dir := &sievescripts.Dir{Root: t.TempDir(), Names: s.Names}
+	s.Scripts = func() *sievescripts.Dir { return dir }
+	home := filepath.Join(dir.Root, "example.org/ann")
+	if err := os.MkdirAll(home, 0o700); err != nil {
+		t.Fatal(err)
+	}
+	return home
+}
+
+func exists(path string) bool {
+	_, err := os.Lstat(path)
+	return err == nil
+}
+
+// TestEachWayReleasesNames: however a name loses its user, nobody else gets it while it may have scripts.
+func TestEachWayReleasesNames(t *testing.T) {
+	const alias = "sales@example.org"
+	for way, row := range map[string]struct {
+		release step
+		name    string
+	}{
+		"remove":           {stepOf(RemoveUser{User: leaver}), leaver},
+		"remove, an alias": {stepOf(RemoveUser{User: leaver}), alias},
+		"set aliases":      {stepOf(SetAliases{User: leaver}), alias},
+		"remove aliases":   {stepOf(RemoveAliases{User: leaver, Aliases: []string{"Sales@example.org"}}), alias},
+		"import":           {importing(auth.ListedUser{Name: leaver, Aliases: []string{"x@example.org"}}), alias},
+		"rename":           {stepOf(RenameUser{User: leaver, To: "x@example.org"}), leaver},
+		"rename domain":    {stepOf(RenameDomain{User: "@example.org", To: "@new.example"}), alias},
+	} {
+		t.Run(way, func(t *testing.T) {
+			s := newService(t)
+			s.ScriptNodes = scriptsOn(map[string]bool{"n1": true})
+			mustDo(t, s, NewUser{Name: leaver, Aliases: []string{alias}})
+			if err := row.release(t.Context(), s); err != nil {
+				t.Fatal(err)
+			}
+			s.ScriptNodes = scriptsOn(nil)
+			_, err := Do(t.Context(), s, NewUser{Name: row.name})
+			if !hasCode(err, CodeScriptsLeft) {
+				t.Errorf("while the node is down: got %v", err)
+			}
+			s.ScriptNodes = scriptsOn(map[string]bool{"n1": false}) // it has given up Sieve
+			mustDo(t, s, NewUser{Name: row.name})
+		})
+	}
+}
+
+// TestEachWayClaimsNames: however a name gets a user, the previous owner's scripts are moved first.
+func TestEachWayClaimsNames(t *testing.T) {
+	for way, claim := range map[string]step{
+		"add":            stepOf(NewUser{Name: "Ann@example.org"}),
+		"add, an alias":  stepOf(NewUser{Name: "x@example.org", Aliases: []string{leaver}}),
+		"set aliases":    stepOf(SetAliases{User: stayer, Aliases: []string{leaver}}),
+		"add aliases":    stepOf(AddAliases{User: stayer, Aliases: []string{leaver}}),
+		"import":         importing(auth.ListedUser{Name: leaver}),
+		"import, update": importing(auth.ListedUser{Name: stayer, Aliases: []string{leaver}}),
+		"rename":         stepOf(RenameUser{User: stayer, To: leaver}),
+		"rename domain":  stepOf(RenameDomain{User: "@old.example", To: "@example.org"}),
+		"restore":        stepOf(RestoreUser{User: "cyd@example.org", As: leaver}),
+		"restore, alias": stepOf(RestoreUser{User: "cyd@example.org"}),
+		"from a backup":  stepOf(RestoreUserFrom{Folder: "/backup", User: leaver}),
+	} {
+		t.Run(way, func(t *testing.T) {
+			s := newService(t)
+			s.OpenBackup = func(context.Context, string, time.Time) (mailstore.Store, error) {
+				backup := newService(t)
+				mustDo(t, backup, NewUser{Name: leaver})
+				return unclosed{backup.Store}, nil
+			}
+			mustDo(t, s, NewUser{Name: "cyd@example.org", Aliases: []string{leaver}})
+			mustDo(t, s, RemoveUser{User: "cyd@example.org"})
+			for _, name := range []string{leaver, stayer, "ann@old.example"} {
+				mustDo(t, s, NewUser{Name: name})
+			}
+			s.ScriptNodes = scriptsOn(map[string]bool{"n1": true})
+			mustDo(t, s, RemoveUser{User: leaver})
+
+			err := claim(t.Context(), s)
+			_, missing := s.Store.User(t.Context(), leaver)
+			if !hasCode(err, CodeScriptsLeft) || missing == nil {
+				t.Fatalf("on a node without the scripts: got %v", err)
+			}
+			home := addScripts(t, s)
+			err = claim(t.Context(), s)
+			if err != nil || exists(home) {
+				t.Errorf("on the node with the scripts: got %v, scripts in place: %t", err, exists(home))
+			}
+		})
+	}
+}
+
+// unclosed leaves closing a store to the test.
+type unclosed struct{ mailstore.Store }
+
+func (unclosed) Close() error { return nil }
+
+// TestScriptsOfPresentUsersStay: neither a renaming, nor a refused request, nor root's cleanup takes them away.
+func TestScriptsOfPresentUsersStay(t *testing.T) {
+	s := newService(t)
+	home := addScripts(t, s)
+	mustDo(t, s, NewUser{Name: leaver})
+	mustDo(t, s, RenameUser{User: leaver, To: stayer})
+	mustDo(t, s, RenameUser{User: stayer, To: leaver})
+	_, err := Do(t.Context(), s, NewUser{Name: leaver})
+	if mailbox.KindOf(err) != mailbox.AlreadyExists {
+		t.Errorf("adding the user again: got %v", err)
+	}
+	if err := s.SetAsideScripts(t.Context(), s.Scripts()); err != nil {
+		t.Fatal(err)
+	}
+	left := mustDo(t, s, LeftScripts{})
+	if !exists(home) || len(left) != 1 || left[leaver] == "" { // a removal may be under way
+		t.Errorf("scripts in place: %t; reserved: %v", exists(home), left)
+	}
+}
+
+// TestUnreachableScripts: a server that cannot move scripts removes the user, and keeps the name reserved.
+func TestUnreachableScripts(t *testing.T) {
+	s := newService(t)
+	addScripts(t, s)
+	if err := os.WriteFile(filepath.Join(s.Scripts().Root, ".removed"), nil, 0o600); err != nil {
+		t.Fatal(err)
+	}
+	mustDo(t, s, NewUser{Name: leaver})
+	mustDo(t, s, RemoveUser{User: leaver})
+	_, err := Do(t.Context(), s, NewUser{Name: leaver})
+	if !hasCode(err, CodeScriptsLeft) {
+		t.Errorf("got %v", err)
+	}
+	mustDo(t, s, RestoreUser{User: leaver})
+}
+
+// TestNoScriptsNoReservation: without Sieve, the store keeps no list of former names.
+func TestNoScriptsNoReservation(t *testing.T) {
+	s := newService(t)
+	s.ScriptNodes = scriptsOn(map[string]bool{"n1": false})
+	mustDo(t, s, NewUser{Name: leaver})
+	mustDo(t, s, RemoveUser{User: leaver})
+	if left := mustDo(t, s, LeftScripts{}); len(left) > 0 {
+		t.Errorf("reserved: %v", left)
+	}
+}
+
+// TestSimultaneousAliasChanges: adding or removing one alias undoes no other change.
+func TestSimultaneousAliasChanges(t *testing.T) {
+	s := newService(t)
+	mustDo(t, s, NewUser{Name: "ann", Aliases: []string{"a", "b", "c"}})
+	var changes sync.WaitGroup
+	for _, change := range []step{
+		stepOf(AddAliases{User: "ann", Aliases: []string{"d"}}), stepOf(AddAliases{User: "ann", Aliases: []string{"e", "c"}}),
+		stepOf(RemoveAliases{User: "ann", Aliases: []string{"a"}}), stepOf(RemoveAliases{User: "ann", Aliases: []string{"b", "x"}}),
+	} {
+		changes.Go(func() {
+			if err := change(t.Context(), s); err != nil {
+				t.Error(err)
+			}
+		})
+	}
+	changes.Wait()
+	got := mustDo(t, s, ListUsers{})[0].Aliases
+	if !slices.Equal(got, []string{"c", "d", "e"}) {
+		t.Errorf("got %v", got)
+	}
+}
