@@ -150,6 +150,9 @@ func (causes recentCauses) unresolved(symptoms []clientstage.Symptom, present []
 	for _, p := range causes {
 		listed := slices.ContainsFunc(present, func(other Problem) bool { return other.Kind == p.Kind && other.Subject == p.Subject })
 		harms := slices.ContainsFunc(symptoms, func(s clientstage.Symptom) bool {
+			if s.Slow && p.Severity == Critical { // slow requests succeed, so the outage is over
+				return false
+			}
 			return s.Extent >= clientstage.Many && !s.Intermittent && p.explains(&s)
 		})
 		if p.isRecurrent() && harms && !listed {

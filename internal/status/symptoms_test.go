@@ -144,6 +144,24 @@ func TestRecurrentCauseLastsUntilClientsSucceed(t *testing.T) {
 	n.want("")
 }
 
+func TestSlowLoginsDoNotReviveAnOutage(t *testing.T) {
+	n := newTestNode(t)
+	for range 4 {
+		n.Store.Errors = map[string]string{"": "connection refused"}
+		n.after(40 * time.Second)
+		n.want("store_unavailable")
+		n.Store.Errors = nil
+		n.after(Interval)
+		n.want("")
+	}
+	n.after(time.Minute)
+	slow := symptom("imap", clientstage.Login, clientstage.Many)
+	slow.Slow = true
+	slow.At = n.Time
+	n.Symptoms = []clientstage.Symptom{slow}
+	n.want("stage_slow")
+}
+
 func TestStuckIMAPServerExplainsOnlyIMAP(t *testing.T) {
 	n := newTestNode(t)
 	n.Backends = []BackendFacts{backend()}
