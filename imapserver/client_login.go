@@ -144,6 +144,9 @@ func (c *client) compareUser(u mailbox.User, err error, used logincheck.Used) *b
 // aliases that u does not have.
 func (c *client) applyVerdict(verdict logincheck.Verdict, u *mailbox.User) *byeError {
 	if verdict == logincheck.NewPassword && c.user.appPassword != nil {
+		if c.user.appPassword.SelfService {
+			return errOwnAppPassword
+		}
 		return errAppPassword
 	}
 	why := byeOf(verdict)

@@ -298,7 +298,7 @@ func TestAppPasswordRevoked(t *testing.T) {
 		clients[hash] = login(func(l *auth.Login) {
 			l.Hash = hash
 			if hash != "own" {
-				l.AppPassword = &mailbox.AppPassword{Name: hash, Hash: hash}
+				l.AppPassword = &mailbox.AppPassword{Name: hash, Hash: hash, SelfService: hash == "tablet"}
 			}
 		})
 	}
@@ -312,7 +312,7 @@ func TestAppPasswordRevoked(t *testing.T) {
 		t.Fatal(err)
 	}
 	h.server.CompareUsers()
-	clients["tablet"].ended("* BYE [EXPIRED] this app password was revoked")
+	clients["tablet"].ended("* BYE [EXPIRED] this app password was revoked, or has ended")
 }
 
 func TestRenamed(t *testing.T) {

@@ -48,7 +48,7 @@ var actions = map[string]action{
 		question: "End all connections of %s?",
 		button:   "End all connections",
 		details:  (*request).reconnectDetails,
-		note:     "Ending the connections also ends the user's logins to this console.",
+		note:     "Ending the connections also ends any login of the user to this console.",
 		run:      (*request).endAllConnections,
 	},
 	"lock": {

@@ -41,14 +41,18 @@ func (v *request) moveDetails() (string, error) {
 	if err != nil {
 		return "", err
 	}
-	hangs := slices.ContainsFunc(list.Servers, func(s admin.UpstreamServer) bool {
-		return s.Upstream == found.Upstream && s.Address == found.Address && s.Hanging
-	})
+	hangs := func(name string) bool {
+		return slices.ContainsFunc(list.Servers, func(s admin.UpstreamServer) bool {
+			return s.Upstream+"/"+s.Address == name && s.Hanging
+		})
+	}
 	switch {
 	case found.Unanswered || slices.Contains(found.UnansweredAt, serverName(found)):
 		return serverName(found) + " has not answered a mail or a command of the user. " + stopFirst + "the user is on another backend.", nil
-	case hangs:
+	case hangs(serverName(found)):
 		return serverName(found) + " hangs, and has not answered mail or commands. " + stopFirst + "the user is on another backend.", nil
+	case hangs(target):
+		return target + " hangs. There the user may get no answers, and no new mail.", nil
 	}
 	return "The mail programs of the user reconnect automatically.", nil
 }
@@ -73,6 +77,8 @@ func (v *request) moveUser() error {
 		text = "Your choice is saved."
 	case serverName(after) != serverName(before):
 		text = "The user is moved to " + serverName(after) + "."
+	case target == "" && before.Moved != "":
+		text = "Starling chooses the backend again. For now, the user stays on " + serverName(after) + "."
 	case target == "" || isAt(after, target):
 		text = "The user stays on " + serverName(after) + "."
 	default:

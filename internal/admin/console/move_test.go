@@ -12,11 +12,13 @@ func TestQuestionOfMove(t *testing.T) {
 	const noCopy, stop, harmless = "No mail is copied.", `First stop it with "kill -9"`, "reconnect automatically"
 	for name, c := range map[string]struct {
 		hangs, unanswered bool
+		targetHangs       bool
 		moved, configured string
 		target, want      string
 	}{
 		"within the pool":         {target: "pool/b:993", want: harmless},
 		"from a hanging server":   {hangs: true, target: "pool/b:993", want: stop},
+		"to a hanging server":     {targetHangs: true, target: "pool/b:993", want: "pool/b:993 hangs"},
 		"from unanswered work":    {unanswered: true, target: "pool/b:993", want: stop},
 		"to the same server":      {hangs: true, target: "pool/a:993", want: "already"},
 		"to another upstream":     {target: "other/c:993", want: noCopy},
@@ -25,7 +27,7 @@ func TestQuestionOfMove(t *testing.T) {
 		"back without any choice": {want: "stays the same"},
 	} {
 		t.Run(name, func(t *testing.T) {
-			pool, b := onTwoServers(t, admin.UpstreamServer{State: "up", Hanging: c.hangs}, admin.UpstreamServer{State: "up"})
+			pool, b := onTwoServers(t, admin.UpstreamServer{State: "up", Hanging: c.hangs}, admin.UpstreamServer{State: "up", Hanging: c.targetHangs})
 			pool.moved = c.moved
 			pool.change = func(u *admin.UserServer) {
 				u.Unanswered = c.unanswered
@@ -44,6 +46,7 @@ func TestResultOfMove(t *testing.T) {
 	}
 	move("").sees("The user stays on pool/a:993.").misses("moved")
 	move("pool/a:993").sees("The user stays on pool/a:993.").misses("moved")
+	move("").sees("Starling chooses the backend again.")
 	pool.change = func(u *admin.UserServer) {
 		if u.Moved == "pool/b:993" {
 			u.Address = "b:993"

@@ -56,6 +56,22 @@ func (row serverRow) Obstacle() string {
 	return ""
 }
 
+// JoinedProblems is ProblemsBesideHang with each problem once. Node lists all nodes that have it.
+func (row serverRow) JoinedProblems() []admin.ServerProblem {
+	var joined []admin.ServerProblem
+	for _, p := range row.ProblemsBesideHang() {
+		i := slices.IndexFunc(joined, func(earlier admin.ServerProblem) bool {
+			return earlier.Service == p.Service && earlier.State == p.State
+		})
+		if i < 0 {
+			joined = append(joined, p)
+		} else {
+			joined[i].Node += ", " + p.Node
+		}
+	}
+	return joined
+}
+
 // UnnamedUsers counts the users who wait for an answer, but are not in WaitingUsers.
 func (row serverRow) UnnamedUsers() int { return max(row.UnansweredUsers-len(row.WaitingUsers), 0) }
 

@@ -229,3 +229,13 @@ func TestOpenQuestionUndoesNoDecision(t *testing.T) {
 		}
 	}
 }
+
+func TestProblemOfSeveralNodesHasOneBadge(t *testing.T) {
+	failing := admin.UpstreamServer{State: "up", Problems: []admin.ServerProblem{
+		{Node: "n1", Service: "lmtp", State: "unreachable"},
+		{Node: "n1", Service: "pop3", State: "unreachable"},
+		{Node: "n2", Service: "lmtp", State: "unreachable"},
+	}}
+	_, b := onTwoServers(t, failing, admin.UpstreamServer{State: "up"})
+	b.get("/servers").sees("lmtp is unreachable for n1, n2", "pop3 is unreachable for n1").misses("for n2")
+}
