@@ -26,6 +26,7 @@ func (s *Server) noteScripts(ctx context.Context) {
 		if noted != nil && *noted == has {
 			return
 		}
+		noted = nil // a write that fails may still take effect
 		err := s.admin.NoteScripts(ctx, s.displayName(), has)
 		if err == nil { // the status reports a store that fails
 			noted = &has
@@ -35,11 +36,10 @@ func (s *Server) noteScripts(ctx context.Context) {
 	for pause.Sleep(ctx, scriptsInterval) == nil {
 		update(ctx)
 	}
-	if noted != nil { // the node may be giving up Sieve, and stopping for good
-		last, cancel := context.WithTimeout(context.WithoutCancel(ctx), lastNoteTimeout)
-		defer cancel()
-		update(last)
-	}
+	// The node may have just given up Sieve, and be stopping for good.
+	last, cancel := context.WithTimeout(context.WithoutCancel(ctx), lastNoteTimeout)
+	defer cancel()
+	update(last)
 }
 
 // scriptNodes implements admin.Service.ScriptNodes.
