@@ -90,9 +90,11 @@ func (t *tx) makePart(from, until time.Time) {
 	name := from.Format("feed_20060102t150405.000000")
 	name = strings.Replace(name, ".", "_", 1)
 	t.Exec(`CREATE TABLE ` + name + ` (LIKE feed INCLUDING ALL)`)
-	// The node may log in with one of several members of the role that owns the tables.
+	// The node may log in with one of several members of the role that owns the tables. If that role may
+	// not create tables in the schema, the partition stays with the member.
 	t.Exec(`DO $$ BEGIN EXECUTE format('ALTER TABLE ` + name + ` OWNER TO %s',
-		(SELECT relowner::regrole FROM pg_class WHERE oid = 'feed'::regclass)); END $$`)
+		(SELECT relowner::regrole FROM pg_class WHERE oid = 'feed'::regclass));
+		EXCEPTION WHEN insufficient_privilege THEN NULL; END $$`)
 	t.Exec(`ALTER TABLE feed ATTACH PARTITION ` + name + `
 		FOR VALUES FROM ('` + from.Format(form) + `') TO ('` + until.Format(form) + `')`)
 	t.Exec(`INSERT INTO feed_parts (name, since, until) VALUES ($1, $2, $3)`, name, from, until)

@@ -71,7 +71,7 @@ func (l *Login) trial(ctx context.Context) secret.Attempt[credentials] {
 	}
 }
 
-var errNoRights = errors.New("may not write to the tables of the store")
+var errNoRights = errors.New("may not maintain the tables of the store")
 
 // try connects. Only a new user's rights are checked, because PgBouncer may have no connection left
 // for a statement of the old user.
@@ -84,11 +84,16 @@ func (c credentials) try(ctx context.Context, newUser bool) error {
 	if !newUser {
 		return nil
 	}
-	const query = `SELECT coalesce(has_table_privilege(to_regclass('store'), 'UPDATE'), false)`
-	var mayWrite bool
-	err = conn.QueryRow(ctx, query, pgx.QueryExecModeSimpleProtocol).Scan(&mayWrite)
-	if err == nil && !mayWrite {
-		return fmt.Errorf("the role %q %w", c.User, errNoRights)
+	// Privileges on the tables are not enough: only their owner can add partitions.
+	const query = `SELECT relowner::regrole::text, pg_has_role(relowner, 'USAGE') FROM pg_class WHERE oid = to_regclass('feed')`
+	var owner string
+	var isMember bool
+	err = conn.QueryRow(ctx, query, pgx.QueryExecModeSimpleProtocol).Scan(&owner, &isMember)
+	switch {
+	case errors.Is(err, pgx.ErrNoRows):
+		return fmt.Errorf("the role %q %w: it does not see them", c.User, errNoRights)
+	case err == nil && !isMember:
+		return fmt.Errorf("the role %q %w: run GRANT %s TO %s", c.User, errNoRights, owner, pgx.Identifier{c.User}.Sanitize())
 	}
 	return err
 }
@@ -157,13 +162,23 @@ func (s *Store) probeWithLogin(ctx context.Context, index int) (candidate, error
 	if p.login.replace(ctx, used, err) {
 		server, err = s.probe(ctx, index)
 	}
+	rejection := s.rejectionIn(err)
 	p.mu.Lock()
 	defer p.mu.Unlock()
-	p.rejection = nil
-	if rejectsLogin(err) {
-		p.rejection = err
-	}
+	p.rejection = rejection
 	return server, err
+}
+
+// rejectionIn returns the reason why new connections fail for good after this result of a probe, or nil.
+func (s *Store) rejectionIn(err error) error {
+	const notAllowed = "55000" // after ALLOW_CONNECTIONS false
+	switch {
+	case err == nil:
+		return nil
+	case rejectsLogin(err), has[*pgconn.ConnectError](err) && stateOf(err) == notAllowed:
+		return err
+	}
+	return CheckURL(s.o.URL) // finds a client certificate whose files cannot be used
 }
 
 // retireUser replaces the pool's connections after a change of the user, who may soon lose all

@@ -92,6 +92,11 @@ func TestChangeUser(t *testing.T) {
 	if outcome() == nil {
 		t.Fatal("a role without rights is taken")
 	}
+	exec(t, site.URL("mail"), `GRANT ALL ON ALL TABLES IN SCHEMA public TO green`)
+	outcome = login.Change(t.Context(), site.url("green", "other"))
+	if err := outcome(); err == nil || !strings.Contains(err.Error(), `GRANT blue TO "green"`) {
+		t.Fatalf("a role that cannot add partitions: %v", err)
+	}
 	site.run(`GRANT blue TO green`)
 	outcome = login.Change(t.Context(), site.url("green", "other"))
 	if err := outcome(); err != nil {
@@ -101,6 +106,15 @@ func TestChangeUser(t *testing.T) {
 		return one[bool](t, site.URL("postgres"), `SELECT NOT EXISTS (SELECT FROM pg_stat_activity WHERE usename = 'blue')`)
 	})
 	addAccount(t, s, "ada")
+}
+
+func TestClosedDatabaseIsARejection(t *testing.T) {
+	site := startLoginSite(t)
+	s, _ := openWithLogin(t, site.url("blue", "first"))
+	site.run(`ALTER DATABASE mail ALLOW_CONNECTIONS false`)
+	eventually(t, func() bool { return s.Rejection() != nil })
+	site.run(`ALTER DATABASE mail ALLOW_CONNECTIONS true`)
+	eventually(t, func() bool { return s.Rejection() == nil })
 }
 
 func TestChangeUserWithoutDatabase(t *testing.T) {

@@ -60,6 +60,22 @@ func TestAlternatingRoles(t *testing.T) {
 	}
 }
 
+// TestOwnerWithoutSchemaRights: only the member that logs in may create tables.
+func TestOwnerWithoutSchemaRights(t *testing.T) {
+	admin := database(t)
+	owner, member := uniqueName("owner"), uniqueName("member")
+	exec(t, admin, fmt.Sprintf(`CREATE ROLE %[1]s; CREATE ROLE %[2]s LOGIN PASSWORD '%[2]s' IN ROLE %[1]s;
+		DROP SCHEMA public CASCADE; CREATE SCHEMA public; GRANT USAGE, CREATE ON SCHEMA public TO %[2]s`, owner, member))
+	s := open(t, Options{URL: asRole(t, admin, member), Blobs: blobs(t), MaintainEvery: time.Hour})
+	exec(t, admin, `REASSIGN OWNED BY `+member+` TO `+owner)
+
+	list := parts(t, s)
+	exec(t, admin, `DROP TABLE `+list[len(list)-1])
+	if err := s.Maintain(t.Context()); err != nil || len(parts(t, s)) < len(list) {
+		t.Errorf("got the partitions %q, and %v", parts(t, s), err)
+	}
+}
+
 // demandCertificate lets a server admit only clients with this certificate, besides the tests' own connections.
 func demandCertificate(t *testing.T, s *pgtest.Server, certFile, keyFile string) {
 	t.Helper()
@@ -126,4 +142,9 @@ func TestClientCertificate(t *testing.T) {
 		_, err := try(s, inbox, mail(2, 100))
 		return err == nil
 	})
+
+	if err := os.WriteFile(key, []byte("half a key"), 0o600); err != nil {
+		t.Fatal(err)
+	}
+	eventually(t, func() bool { return s.Rejection() != nil })
 }
