@@ -100,6 +100,10 @@ type UserServer struct {
 	UnansweredAt []string `json:"unanswered_at,omitempty"`
 	// Configured is the backend that the patterns of the configuration give the user, or "".
 	Configured string `json:"-"`
+	// OutsidePool means that no pool chooses the user's server, for example because a lookup names it.
+	OutsidePool bool `json:"-"`
+	// WithDomain means that a pool keeps all users of the domain on one server.
+	WithDomain bool `json:"-"`
 	// NoQuorum means that too few voters answer the node, so the user may be on another server.
 	NoQuorum bool `json:"no_quorum,omitempty"`
 }

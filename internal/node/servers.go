@@ -156,7 +156,9 @@ func (s servers) ServerOf(ctx context.Context, user string) (out admin.UserServe
 	if i := c.Upstream(user); i >= 0 {
 		out.Configured = c.Upstreams[i].Name
 	}
+	out.OutsidePool = account.PoolKey == ""
 	if account.PoolKey != "" {
+		out.WithDomain = account.Upstream.KeepTogether == config.KeepDomain
 		// A move may concern another name of the account, or its whole domain.
 		out.Moved = cmp.Or(s.director.Decided(s.movedKey(account)), out.Moved)
 		out.Address, out.Used, err = s.director.ServerOf(ctx, out.Upstream, account.PoolKey)

@@ -15,6 +15,9 @@ func isAt(u *admin.UserServer, target string) bool {
 	return target == u.Upstream || target == serverName(u)
 }
 
+// choiceWithoutEffect describes a move within an [[upstream]] whose pool does not choose the user's server.
+const choiceWithoutEffect = "The lookup names the backend of this user, so the choice has no effect."
+
 // moveDetails describes the effect of the move in the form.
 func (v *request) moveDetails() (string, error) {
 	found, err := v.serverOf(v.field("user"))
@@ -35,8 +38,17 @@ func (v *request) moveDetails() (string, error) {
 		return "While the user is logged in, the backend stays the same.", nil
 	case isAt(found, target):
 		return "The user is on this backend already.", nil
+	case found.OutsidePool:
+		return choiceWithoutEffect, nil
 	}
+	effect, err := v.effectWithinPool(found, target)
+	if found.WithDomain {
+		effect = "All users of the domain move together. " + effect
+	}
+	return effect, err
+}
 
+func (v *request) effectWithinPool(found *admin.UserServer, target string) (string, error) {
 	list, err := do(v, admin.ListServers{})
 	if err != nil {
 		return "", err
@@ -81,6 +93,8 @@ func (v *request) moveUser() error {
 		text = "Starling chooses the backend again. For now, the user stays on " + serverName(after) + "."
 	case target == "" || isAt(after, target):
 		text = "The user stays on " + serverName(after) + "."
+	case after.OutsidePool:
+		text = choiceWithoutEffect
 	default:
 		text = "The user moves to " + target + " as soon as that is possible."
 	}

@@ -56,6 +56,19 @@ func TestResultOfMove(t *testing.T) {
 	move("pool/b:993").sees("The user is moved to pool/b:993.", "pool/a:993 has not answered", "on two backends").misses("stays")
 }
 
+func TestMoveOfADomain(t *testing.T) {
+	pool, b := onTwoServers(t, admin.UpstreamServer{State: "up"}, admin.UpstreamServer{State: "up"})
+	pool.change = func(u *admin.UserServer) { u.WithDomain = true }
+	b.get("/servers?user="+ada).press("Move", "server", "pool/b:993").sees("All users of the domain move together.")
+}
+
+func TestMoveAgainstALookup(t *testing.T) {
+	pool, b := onTwoServers(t, admin.UpstreamServer{State: "up"}, admin.UpstreamServer{State: "up"})
+	pool.change = func(u *admin.UserServer) { u.OutsidePool = true }
+	question := b.get("/servers?user="+ada).press("Move", "server", "pool/b:993").sees("has no effect")
+	question.press("Move the user").sees("has no effect").misses("as soon as", "not moved there yet")
+}
+
 func TestMovePreselectsTheChosenPlace(t *testing.T) {
 	pool, b := onTwoServers(t, admin.UpstreamServer{State: "up"}, admin.UpstreamServer{State: "up"})
 	if strings.Contains(b.get("/servers?user="+ada).raw, " selected") {
