@@ -47,8 +47,8 @@ type Outcome func() error
 
 // A Value has the secret in use, and perhaps a new one. Any number of goroutines may use it.
 //
-// Invariant: a secret becomes the current one only after the server has accepted it, and at most one
-// request at a time carries a secret that is not the current one.
+// Invariant: a secret that has failed becomes the current one only after the server has accepted it, and
+// at most one request at a time carries a secret that is not the current one.
 type Value[T any] struct {
 	equal   func(a, b T) bool
 	current atomic.Pointer[T] // changes only while mu is held
@@ -68,6 +68,8 @@ type candidate[T any] struct {
 	// running is closed when the present trial ends. It is nil between trials.
 	running chan struct{}
 }
+
+func (c *candidate[T]) isUntried() bool { return c.failure == nil && c.running == nil }
 
 // New returns a Value with its first secret.
 func New[T comparable](first T) *Value[T] {
@@ -89,10 +91,17 @@ func (v *Value[T]) Current() T { return *v.current.Load() }
 func (v *Value[T]) Propose(next T) {
 	v.mu.Lock()
 	defer v.mu.Unlock()
+	earlier := v.next
 	v.next = nil
-	if !v.equal(next, v.Current()) {
-		v.next = &candidate[T]{value: next}
+	if v.equal(next, v.Current()) {
+		return
 	}
+	// A node that has made no request since the last change, such as a webhook's standby, would
+	// otherwise fall back to a secret that was revoked long ago.
+	if earlier != nil && earlier.isUntried() && !v.equal(next, earlier.value) {
+		v.current.Store(&earlier.value)
+	}
+	v.next = &candidate[T]{value: next}
 }
 
 // Try makes the first trial of the new secret, unless that has begun already. After an Ambiguous
@@ -178,7 +187,7 @@ func (v *Value[T]) claimUntried() *candidate[T] {
 	v.mu.Lock()
 	defer v.mu.Unlock()
 	c := v.next
-	if c == nil || c.failure != nil || c.running != nil {
+	if c == nil || !c.isUntried() {
 		return nil
 	}
 	c.running = make(chan struct{})
