@@ -78,8 +78,7 @@ func TestFollow(t *testing.T) {
 		w := watch(t, bus, id)
 		feed.commit(bus, change(id, 1))
 		feed.commit(nil, change(id, 2))
-		time.Sleep(interval/2 + grace)
-		synctest.Wait()
+		synctest.Sleep(interval/2 + grace)
 		if heard := w.all(); !slices.Equal(heard, []mailbox.ModSeq{1, 2}) {
 			t.Errorf("heard %v", heard)
 		}
@@ -206,8 +205,7 @@ func TestRepair(t *testing.T) {
 		if n := reads(); n != 12 || len(r.recent.fromStream(late)) != 1 {
 			t.Errorf("%d readings", n)
 		}
-		time.Sleep(grace)
-		synctest.Wait()
+		synctest.Sleep(grace)
 		if len(to.events) != 0 {
 			t.Errorf("%+v was delivered too", <-to.events)
 		}
@@ -225,8 +223,7 @@ func TestRepair(t *testing.T) {
 		feed.fault = errors.New("down")
 		feed.mu.Unlock()
 		feed.commit(nil, change(id, 9000))
-		time.Sleep(5 * time.Second)
-		synctest.Wait()
+		synctest.Sleep(5 * time.Second)
 		if r.age() < 4*time.Second || len(to.events) != 0 {
 			t.Errorf("age %s", r.age())
 		}
@@ -234,8 +231,7 @@ func TestRepair(t *testing.T) {
 		// Events that come with an error are delivered.
 		feed.beside = []mailbox.Event{change(mailbox.NewID(), 1)}
 		feed.mu.Unlock()
-		time.Sleep(5 * time.Second)
-		synctest.Wait()
+		synctest.Sleep(5 * time.Second)
 		if len(to.events) != 1 || r.age() < 9*time.Second {
 			t.Errorf("delivered %d times, age %s", len(to.events), r.age())
 		}
@@ -243,8 +239,7 @@ func TestRepair(t *testing.T) {
 		feed.mu.Lock()
 		feed.fault = nil
 		feed.mu.Unlock()
-		time.Sleep(time.Second)
-		synctest.Wait()
+		synctest.Sleep(time.Second)
 		if events := <-to.events; len(events) != 1 || events[0].Change.ModSeq != 9000 || len(to.lost) != 0 {
 			t.Errorf("after the fault came %+v", events)
 		}
@@ -255,15 +250,13 @@ func TestRepair(t *testing.T) {
 		feed.events = append(feed.events, change(id, 9001), change(id, 9002))
 		feed.mu.Unlock()
 		r.request()
-		time.Sleep(coalesce + 3*grace)
-		synctest.Wait()
+		synctest.Sleep(coalesce + 3*grace)
 		if len(to.lost) != 1 || len(to.events) != 0 || r.reloads.Load() != 1 {
 			t.Errorf("%d reports of loss", len(to.lost))
 		}
 		feed.commit(nil, change(id, 9003))
 		r.request()
-		time.Sleep(coalesce + 3*grace)
-		synctest.Wait()
+		synctest.Sleep(coalesce + 3*grace)
 		if events := <-to.events; len(events) != 1 || events[0].Change.ModSeq != 9003 {
 			t.Errorf("after the reload came %+v", events)
 		}

@@ -99,13 +99,11 @@ func TestTokenEnds(t *testing.T) {
 				settings.Autologout = 2 * time.Hour
 				conn := serveUpstream(t, store, settings).Connect()
 				conn.Send(". AUTHENTICATE OAUTHBEARER " + base64.StdEncoding.EncodeToString([]byte("n,a=alice,\x01auth=Bearer good\x01\x01")) + "\r\n" + says)
-				time.Sleep(time.Hour - time.Second)
-				synctest.Wait()
+				synctest.Sleep(time.Hour - time.Second)
 				if got := conn.Received(); !strings.Contains(got, "Logged in") || strings.Contains(got, "BYE") {
 					t.Errorf("before the token expires: got %q, want a login without BYE", got)
 				}
-				time.Sleep(time.Second)
-				synctest.Wait()
+				synctest.Sleep(time.Second)
 				if got := conn.Received(); !strings.HasSuffix(got, "* BYE [EXPIRED] the token has expired, log in again\r\n") {
 					t.Errorf("when the token expires: got %q, want BYE", got)
 				}

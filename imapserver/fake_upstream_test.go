@@ -188,8 +188,7 @@ func TestLateStore(t *testing.T) {
 			store := &fakeUpstream{backend: new(fakeBackend), isLate: true}
 			conn := openUpstream(t, store)
 			conn.Send(script)
-			time.Sleep(time.Second) // a batch waits for further commands
-			synctest.Wait()
+			synctest.Sleep(time.Second) // a batch waits for further commands
 			if got := conn.Received(); !strings.Contains(got, want.said) || strings.Count(got, ". OK") != strings.Count(script, ". ") {
 				t.Errorf("%q: got %q", script, got)
 			}
@@ -294,8 +293,7 @@ func TestReceiver(t *testing.T) {
 		store.backend = &fakeBackend{receiver: stamper{store}}
 		conn := openUpstream(t, store)
 		conn.Send(". APPEND INBOX {5+}\r\nyes\r\n\r\n. STATUS INBOX (SIZE)\r\n")
-		time.Sleep(time.Second) // a batch waits for further commands
-		synctest.Wait()
+		synctest.Sleep(time.Second) // a batch waits for further commands
 		const size = 3*len("Subject: x\r\n\r\n") + len("X-Far: yes\r\n")
 		if got := conn.Received(); !strings.Contains(got, fmt.Sprintf("(SIZE %d)", size)) {
 			t.Errorf("got %q", got)

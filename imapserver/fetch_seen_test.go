@@ -108,8 +108,7 @@ func TestSeenAtBackend(t *testing.T) {
 				return &mailbox.Error{Kind: failure}
 			}
 			conn.Send(". FETCH 1 BODY[]\r\n")
-			time.Sleep(time.Minute) // fake time
-			synctest.Wait()
+			synctest.Sleep(time.Minute) // fake time
 			if attempts != want {
 				t.Errorf("after an error of kind %v: %d attempts, want %d", failure, attempts, want)
 			}

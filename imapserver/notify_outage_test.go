@@ -54,14 +54,12 @@ func TestNotifyAfterOutage(t *testing.T) {
 			if err := c.change(); err != nil {
 				t.Fatal(err)
 			}
-			time.Sleep(3 * time.Second)
-			synctest.Wait()
+			synctest.Sleep(3 * time.Second)
 			if got := strings.TrimSpace(conn.Received()); got != c.now {
 				t.Errorf("while %s fails: %q, want %q", c.fails, got, c.now)
 			}
 			fails.Store("")
-			time.Sleep(3 * time.Second)
-			synctest.Wait()
+			synctest.Sleep(3 * time.Second)
 			if got := strings.TrimSpace(conn.Received()); got != c.later {
 				t.Errorf("after %s has failed: %q, want %q", c.fails, got, c.later)
 			}

@@ -62,8 +62,7 @@ func TestStoreGoesAway(t *testing.T) {
 				goes.Store(c.after)
 				answer := do(strings.Replace(c.command, "(7 ", "("+validity+" ", 1))
 				if name == "FETCH" { // it waits for the store, to remove \Seen from the unsent message
-					time.Sleep(time.Minute)
-					synctest.Wait()
+					synctest.Sleep(time.Minute)
 					answer += conn.Received()
 					if answer != "" || !conn.Closed() {
 						t.Errorf("got %q, want only the end of the connection", answer)
@@ -129,15 +128,13 @@ func TestOutageInIdle(t *testing.T) {
 		flag(mailbox.Flagged)
 		away.Store(true)
 		told := do(". IDLE")
-		time.Sleep(10 * time.Second)
-		synctest.Wait()
+		synctest.Sleep(10 * time.Second)
 		told += conn.Received()
 		if n := strings.Count(told, "HIGHESTMODSEQ"); n != 1 || asked.Load() < 5 {
 			t.Errorf("HIGHESTMODSEQ was sent %d times in %d attempts, want once in at least 5: %q", n, asked.Load(), told)
 		}
 		away.Store(false)
-		time.Sleep(2 * time.Second)
-		synctest.Wait()
+		synctest.Sleep(2 * time.Second)
 		if told = conn.Received(); !strings.Contains(told, "* 2 FETCH (UID 2 FLAGS (\\Flagged") {
 			t.Errorf("the change is not reported when the store is back: %q", told)
 		}

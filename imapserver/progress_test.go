@@ -33,11 +33,9 @@ func TestProgress(t *testing.T) {
 			conn.Received()
 			slow["Copy"], slow["Move"], slow["Page"] = true, true, true
 			conn.Send(command + "\r\n")
-			time.Sleep(34 * time.Second)
-			synctest.Wait()
+			synctest.Sleep(34 * time.Second)
 			notified := conn.Received()
-			time.Sleep(time.Minute)
-			synctest.Wait()
+			synctest.Sleep(time.Minute)
 			answer := conn.Received()
 			if strings.HasPrefix(command, "s") {
 				notified += answer

@@ -37,8 +37,7 @@ func TestNewTimesApplyInIdle(t *testing.T) {
 					h.server.SetSettings(settings)
 					synctest.Wait()
 				}
-				time.Sleep(2 * time.Minute)
-				synctest.Wait()
+				synctest.Sleep(2 * time.Minute)
 				_, got, _ := strings.Cut(client.Received(), "+ idling\r\n")
 				if got != test.want {
 					t.Errorf("from %v to %v, relayed: %t: got %q, want %q", test.before, test.after, relayed, got, test.want)

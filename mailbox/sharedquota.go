@@ -37,8 +37,8 @@ func CheckSharedQuota(name string) error {
 
 // DomainQuota returns the name of the shared quota of a user's domain, or "" without a domain.
 func DomainQuota(user string) string {
-	if i := strings.LastIndexByte(user, '@'); i >= 0 {
-		return user[i:]
+	if _, domain, hasDomain := strings.CutLast(user, "@"); hasDomain {
+		return "@" + domain
 	}
 	return ""
 }

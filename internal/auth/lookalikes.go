@@ -22,10 +22,7 @@ func (s *Service) CheckNewName(ctx context.Context, user, name string) error {
 // in another script. It also refuses patterns such as sales-*@example.org, which would get no mail.
 func (s *Service) distinct(ctx context.Context, user string, names []string) error {
 	for _, name := range names {
-		local, domain := name, ""
-		if i := strings.LastIndexByte(name, '@'); i >= 0 {
-			local, domain = name[:i], name[i+1:]
-		}
+		local, domain, _ := strings.CutLast(name, "@")
 		isCatchAll := local == "*" && domain != "" && !strings.Contains(domain, "*")
 		if strings.Contains(name, "*") && !isCatchAll {
 			return badName(name + " is not possible: a * can only stand for all unknown addresses of one domain, " +

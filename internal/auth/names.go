@@ -159,12 +159,12 @@ func (n *Normalizer) split(name string) (local, domain string, err error) {
 	if len(name) > MaxNameLen {
 		return "", "", badName("user name is too long")
 	}
-	i := strings.LastIndexByte(name, '@')
-	if i < 0 {
+	local, domain, hasDomain := strings.CutLast(name, "@")
+	if !hasDomain {
 		return name, n.domain, nil
 	}
-	domain, err = fold(name[i+1:])
-	return name[:i], domain, err
+	domain, err = fold(domain)
+	return local, domain, err
 }
 
 func join(local, domain string) string {

@@ -178,8 +178,8 @@ func checkURL(address string, insecure bool) error {
 
 // redacted returns a wrong address for the text of a fault, without user, password and query.
 func redacted(address string) string {
-	if i := strings.LastIndexByte(address, '@'); i >= 0 {
-		address = "..." + address[i:]
+	if _, afterUser, hasUser := strings.CutLast(address, "@"); hasUser {
+		address = "...@" + afterUser
 	}
 	address, _, _ = strings.Cut(address, "?")
 	return address

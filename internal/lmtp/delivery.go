@@ -167,9 +167,8 @@ func (s *Server) elsewhere(ctx context.Context, address string, candidates []aut
 
 // catchAll returns the alias for all unknown addresses of a domain, such as *@example.org.
 func catchAll(candidates []auth.Recipient) []auth.Recipient {
-	name := candidates[0].Name
-	if i := strings.LastIndexByte(name, '@'); i >= 0 {
-		return []auth.Recipient{{Name: "*" + name[i:]}}
+	if _, domain, hasDomain := strings.CutLast(candidates[0].Name, "@"); hasDomain {
+		return []auth.Recipient{{Name: "*@" + domain}}
 	}
 	return nil
 }

@@ -20,11 +20,10 @@ import (
 
 // otherSpellings returns the forms of an address, for each other spelling of its domain.
 func otherSpellings(candidates []auth.Recipient) (lists [][]auth.Recipient) {
-	at := strings.LastIndexByte(candidates[0].Name, '@')
-	if at < 0 {
+	_, domain, hasDomain := strings.CutLast(candidates[0].Name, "@")
+	if !hasDomain {
 		return nil
 	}
-	domain := candidates[0].Name[at+1:]
 	for _, spelling := range domainSpellings(domain) {
 		if spelling == domain {
 			continue

@@ -46,8 +46,7 @@ func TestExpiryWarnings(t *testing.T) {
 		s.certs = certs
 		time.Sleep(time.Until(certs.Validity()[0].Until) - 22*day + time.Hour)
 		go s.watchCertificates(t.Context())
-		time.Sleep(23 * day)
-		synctest.Wait()
+		synctest.Sleep(23 * day)
 		lines := strings.Split(strings.TrimSpace(log.String()), "\n") // a warning that comes too early would be lines[0]
 		if len(lines) != 22 || !strings.Contains(lines[0], ", in 19 days") || !strings.Contains(lines[18], ", in 1 day\"") ||
 			!strings.Contains(lines[20], "the certificate expired on ") || !strings.Contains(lines[0], pair.Cert) {

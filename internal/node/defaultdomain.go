@@ -20,7 +20,7 @@ func (n deferringFinder) wrongDefaultDomain(ctx context.Context, c *config.Confi
 		return "", err
 	}
 	for _, candidate := range candidates {
-		local, domain := splitName(candidate.Name)
+		local, domain, _ := strings.CutLast(candidate.Name, "@")
 		if c.Auth.DefaultDomain != "" {
 			hidden, err := n.hasName(ctx, c, local)
 			if err != nil {
@@ -75,7 +75,7 @@ func (n deferringFinder) meantAddress(ctx context.Context, c *config.Config, loc
 	meant := ""
 	for _, upstream := range c.Upstreams {
 		for _, pattern := range upstream.Users {
-			_, domain := splitName(pattern)
+			_, domain, _ := strings.CutLast(pattern, "@")
 			switch {
 			case domain == "":
 			case domain == defaultDomain:
@@ -91,15 +91,6 @@ func (n deferringFinder) meantAddress(ctx context.Context, c *config.Config, loc
 		}
 	}
 	return meant, nil
-}
-
-// splitName splits a name at its last @. The domain is empty if there is no @.
-func splitName(name string) (local, domain string) {
-	i := strings.LastIndexByte(name, '@')
-	if i < 0 {
-		return name, ""
-	}
-	return name[:i], name[i+1:]
 }
 
 // A nameIndex has the parts of all names and aliases that have a domain. It never changes.
@@ -131,7 +122,7 @@ func (c *nameIndexCache) get(ctx context.Context, store mailstore.Users) (*nameI
 	index := &nameIndex{domainOf: make(map[string]string), domains: make(map[string]bool)}
 	for _, u := range users {
 		for _, name := range append([]string{u.Name}, u.Aliases...) {
-			local, domain := splitName(name)
+			local, domain, _ := strings.CutLast(name, "@")
 			if domain != "" {
 				index.domainOf[local] = domain
 				index.domains[domain] = true

@@ -246,7 +246,7 @@ func (s servers) fullName(name string) (string, error) {
 		for j, address := range u.ServerAddresses() {
 			full := serverID(u.Name, address)
 			asConfigured := u.Servers[j] // perhaps without the port
-			host := address[:strings.LastIndexByte(address, ':')]
+			host, _, _ := strings.CutLast(address, ":")
 			switch name {
 			case full, address, host, asConfigured, serverID(u.Name, asConfigured):
 				found = append(found, full)

@@ -3,6 +3,7 @@ package proxy
 import (
 	"errors"
 	"testing"
+	"testing/synctest"
 	"time"
 
 	"github.com/emersion/go-smtp"
@@ -15,7 +16,7 @@ import (
 func (s *poolSite) visit(user string) {
 	s.client(user, "LOGOUT")
 	for len(s.director.Held()) > 0 {
-		s.pass(time.Second)
+		synctest.Sleep(time.Second)
 	}
 }
 
@@ -48,7 +49,7 @@ func TestOnlySuccessesKeepUserOnSubstitute(t *testing.T) {
 				s.drain(serverA)
 				tt.visit(s)
 				s.up(serverA)
-				s.pass(director.UserExpiry - 2*time.Second)
+				synctest.Sleep(director.UserExpiry - 2*time.Second)
 				s.client(ada, "SELECT INBOX")
 				s.expectOn(ada, tt.want)
 			})

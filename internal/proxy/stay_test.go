@@ -7,6 +7,7 @@ import (
 	"sync"
 	"sync/atomic"
 	"testing"
+	"testing/synctest"
 	"time"
 
 	"github.com/starling-mail/starling/internal/auth/source"
@@ -47,7 +48,7 @@ func (s *poolSite) idleClient(commands ...string) *poolClient {
 	s.Helper()
 	s.direct(ada, appendCommand)
 	c := s.client(ada, commands...)
-	s.pass(settle)
+	synctest.Sleep(settle)
 	s.expectOn(ada, serverA)
 	s.events()
 	return c
@@ -61,9 +62,9 @@ func TestIdleClientsStay(t *testing.T) {
 				phone := s.idleClient("SELECT INBOX", "IDLE")
 				s.slow(serverB, "LOGIN", 2*time.Second)
 				cause(s)
-				s.pass(time.Second)
+				synctest.Sleep(time.Second)
 				s.direct(ada, appendCommand)
-				s.pass(15 * time.Second)
+				synctest.Sleep(15 * time.Second)
 
 				s.expectOn(ada, serverB)
 				phone.expectConnected("* 2 EXISTS")
@@ -72,7 +73,7 @@ func TestIdleClientsStay(t *testing.T) {
 				}
 				desktop.ok("SELECT INBOX", "* 2 EXISTS")
 				desktop.ok(flagFirst)
-				s.pass(settle)
+				synctest.Sleep(settle)
 				phone.expectConnected(`\Flagged`)
 			})
 		})
@@ -84,7 +85,7 @@ func TestDomainStaysTogether(t *testing.T) {
 		other := s.client(bob, "SELECT INBOX", "IDLE")
 		phone := s.idleClient("SELECT INBOX", "IDLE")
 		s.drain(serverA)
-		s.pass(2 * settle)
+		synctest.Sleep(2 * settle)
 		s.expectOn(ada, serverB)
 		s.expectOn(bob, serverB)
 		phone.expectConnected()
@@ -100,7 +101,7 @@ func TestCommandWaitsForMove(t *testing.T) {
 			s.slow(serverA, "LOGOUT", 900*time.Millisecond)
 			s.slow(serverB, "LOGIN", 2*time.Second)
 			s.drain(serverA)
-			s.pass(after)
+			synctest.Sleep(after)
 			c.ok(appendCommand, "* 2 EXISTS")
 			if old, next := s.heard(serverA, "APPEND"), s.heard(serverB, "APPEND"); old != 0 || next != 1 {
 				t.Errorf("after %v: %d writes at the old server and %d at the new one", after, old, next)
@@ -114,9 +115,9 @@ func TestSlowLogoutKeepsUserOnOldServer(t *testing.T) {
 		c := s.idleClient("SELECT INBOX", "IDLE")
 		s.slow(serverA, "LOGOUT", 4*time.Second)
 		s.drain(serverA)
-		s.pass(3 * time.Second)
+		synctest.Sleep(3 * time.Second)
 		s.expectOn(ada, serverA)
-		s.pass(settle)
+		synctest.Sleep(settle)
 		s.expectOn(ada, serverB)
 		c.expectConnected()
 	})
@@ -138,7 +139,7 @@ func TestBusyClientFinishesAtOldServer(t *testing.T) {
 				busy.ok("NOOP")
 				busy.ok(first.command)
 				s.drain(serverA)
-				s.pass(first.pause)
+				synctest.Sleep(first.pause)
 				idle.begin("CREATE Later")
 				busy.ok(flagFirst)
 				idle.expectOK()
@@ -160,10 +161,10 @@ func TestClientThatNeverPausesEnds(t *testing.T) {
 		began := time.Now()
 		for !busy.Closed() && time.Since(began) < time.Minute {
 			busy.begin("NOOP")
-			s.pass(200 * time.Millisecond)
+			synctest.Sleep(200 * time.Millisecond)
 		}
 		busy.expectIn(busy.received(), "* BYE")
-		s.pass(settle)
+		synctest.Sleep(settle)
 		idle.expectConnected()
 		s.expectOn(ada, serverB)
 	})
@@ -183,7 +184,7 @@ func TestClientWithTokenEnds(t *testing.T) {
 		withToken.ok("IDLE")
 		withPassword := s.idleClient("SELECT INBOX", "IDLE")
 		s.drain(serverA)
-		s.pass(settle)
+		synctest.Sleep(settle)
 		withToken.expectEnd("* BYE")
 		withPassword.expectConnected()
 		if s.heard(serverB, "XOAUTH2") > 0 {
@@ -201,17 +202,17 @@ func TestClientsEndWithoutMove(t *testing.T) {
 		"kick": func(s *poolSite) { s.store.Relocate(ada) },
 		"kick during a move": func(s *poolSite) {
 			s.drain(serverA)
-			s.pass(500 * time.Millisecond)
+			synctest.Sleep(500 * time.Millisecond)
 			s.store.Relocate(ada)
 		},
 		"reload during a move": func(s *poolSite) {
 			s.drain(serverA)
-			s.pass(500 * time.Millisecond)
+			synctest.Sleep(500 * time.Millisecond)
 			s.store.SetServers(nil)
 		},
 		"migration during a move": func(s *poolSite) {
 			s.drain(serverA)
-			s.pass(500 * time.Millisecond)
+			synctest.Sleep(500 * time.Millisecond)
 			s.store.Revoke(accountOf(ada), &mailbox.Error{Kind: mailbox.Unavailable, Text: "paused"})
 		},
 	} {
@@ -219,7 +220,7 @@ func TestClientsEndWithoutMove(t *testing.T) {
 			onPool(t, "", func(s *poolSite) {
 				c := s.idleClient("SELECT INBOX", "IDLE")
 				end(s)
-				s.pass(settle)
+				synctest.Sleep(settle)
 				c.expectEnd("* BYE")
 				if held := s.director.Held(); len(held) > 0 || s.heard(serverB, "LOGIN") > 0 {
 					t.Errorf("held: %v, or a login at the other server", held)
@@ -256,9 +257,9 @@ func TestLoginsOfMovesYield(t *testing.T) {
 		for i := range 30 {
 			clients = append(clients, s.client(fmt.Sprintf("u%d@example.org", i), "SELECT INBOX"))
 		}
-		s.pass(settle)
+		synctest.Sleep(settle)
 		s.down(serverA)
-		s.pass(settle)
+		synctest.Sleep(settle)
 		if held := s.director.Held(); held["mail/"+serverA] > 0 {
 			t.Errorf("the queue holds up the old server: %v", held)
 		}
@@ -272,7 +273,7 @@ func TestLoginsOfMovesYield(t *testing.T) {
 		if took := time.Since(began); took > 7*time.Second {
 			t.Errorf("clients have waited for %v", took)
 		}
-		s.pass(time.Minute)
+		synctest.Sleep(time.Minute)
 		for _, c := range clients {
 			c.ok("NOOP")
 		}
@@ -285,7 +286,7 @@ func TestCachesOfOldServerAreNotUsed(t *testing.T) {
 		s.direct(ada, "CREATE Other", "CREATE Third", appendCommand, "SELECT INBOX", `STORE 1 +FLAGS (\Draft)`, "COPY 1 Other", "COPY 1 Third")
 		s.replace(`(\Draft`, `(\Answered`, serverB)
 		s.client(ada, "EXAMINE Third", "FETCH 1 FLAGS", "LOGOUT")
-		s.pass(time.Hour) // only its tracker remains
+		synctest.Sleep(time.Hour) // only its tracker remains
 		c := s.idleClient("EXAMINE Other", "FETCH 1 FLAGS", "EXAMINE INBOX", "FETCH 1 FLAGS")
 		expectFlag := func(flag string) {
 			t.Helper()
@@ -296,12 +297,12 @@ func TestCachesOfOldServerAreNotUsed(t *testing.T) {
 			}
 		}
 		s.drain(serverA)
-		s.pass(500 * time.Millisecond)
+		synctest.Sleep(500 * time.Millisecond)
 		expectFlag(`\Answered`)
 
 		c.ok("LOGOUT")
 		s.up(serverA)
-		s.pass(time.Minute + director.UserExpiry)
+		synctest.Sleep(time.Minute + director.UserExpiry)
 		c = s.client(ada, "EXAMINE INBOX")
 		s.expectOn(ada, serverA)
 		expectFlag(`\Draft`)
@@ -313,7 +314,7 @@ func TestUnwatchedMailboxMayDiffer(t *testing.T) {
 		s.direct(ada, "CREATE Other")
 		c := s.idleClient("SELECT Other", "SELECT INBOX")
 		s.drain(serverA)
-		s.pass(500 * time.Millisecond)
+		synctest.Sleep(500 * time.Millisecond)
 		s.direct(ada, "DELETE Other", "CREATE Other")
 		c.ok("SELECT Other")
 		if events := s.events(); len(events) > 0 {
@@ -328,13 +329,13 @@ func TestNotifyOutlastsMove(t *testing.T) {
 		c := s.idleClient("NOTIFY SET (personal (MessageNew MessageExpunge MailboxName))")
 		c.received()
 		s.drain(serverA)
-		s.pass(time.Minute)
+		synctest.Sleep(time.Minute)
 		s.expectOn(ada, serverB)
 		if text := c.received(); text != "" {
 			s.Errorf("notifications without a change: %q", text)
 		}
 		s.direct(ada, "SELECT INBOX", "COPY 1 Other", "CREATE Third")
-		s.pass(time.Minute)
+		synctest.Sleep(time.Minute)
 		text := c.received()
 		c.expectIn(text, `STATUS "Other"`, "Third")
 		if strings.Count(text, "* LIST") != 1 {
@@ -398,7 +399,7 @@ func TestMovesUnderLoad(t *testing.T) {
 		}
 		ends.Store(true)
 		work.Wait()
-		s.pass(settle)
+		synctest.Sleep(settle)
 
 		for i, user := range users {
 			exists := fmt.Sprintf("* %d EXISTS", added[i].Load())

@@ -4,6 +4,7 @@ import (
 	"fmt"
 	"strings"
 	"testing"
+	"testing/synctest"
 	"time"
 )
 
@@ -40,7 +41,7 @@ func TestOldServerGetsTimeForLastAnswer(t *testing.T) {
 					s.hibernate(serverA, tt.wakeUp)
 					causes[tt.cause](s)
 					s.expectToLeaveAfter(tt.leavesAfter)
-					s.pass(settle + 2*tt.leavesAfter) // after an abandoned command, the drain makes a second attempt
+					synctest.Sleep(settle + 2*tt.leavesAfter) // after an abandoned command, the drain makes a second attempt
 					s.expectOn(ada, serverB)
 					c.expectConnected()
 				})
@@ -68,7 +69,7 @@ func TestDrainOfSlowServerFinishes(t *testing.T) {
 					tt.slowDown(s)
 					s.drain(serverA)
 					for range 180 {
-						s.pass(time.Second)
+						synctest.Sleep(time.Second)
 						for i, c := range clients {
 							if c.Closed() {
 								clients[i] = s.connect(s.node)
@@ -98,14 +99,14 @@ func TestDrainLeavesUserOnHangingServer(t *testing.T) {
 		resumed := make(chan struct{})
 		s.script(serverA, func(state *poolServerState) { state.hangsUntil = resumed })
 		s.drain(serverA)
-		s.pass(10 * time.Minute)
+		synctest.Sleep(10 * time.Minute)
 		if logins := s.loginsAt(serverB); len(logins) > 0 || s.director.LikelyServer("mail", ada) != serverA {
 			t.Errorf("ada has left the hanging server; logins at the other one: %q", logins)
 		}
 		close(resumed)
-		s.pass(settle)
+		synctest.Sleep(settle)
 		s.client(ada, "SELECT INBOX", "IDLE")
-		s.pass(2 * settle)
+		synctest.Sleep(2 * settle)
 		s.expectOn(ada, serverB)
 	})
 }
@@ -116,7 +117,7 @@ func TestOldServerGetsTimeWithoutStayingClients(t *testing.T) {
 		c := s.clientWithToken(ada)
 		c.ok("SELECT INBOX")
 		c.ok("IDLE")
-		s.pass(settle)
+		synctest.Sleep(settle)
 		s.hibernate(serverA, 4*time.Second)
 		s.drain(serverA)
 		s.expectToLeaveAfter(4 * time.Second)
@@ -132,7 +133,7 @@ func (s *poolSite) expectToLeaveAfter(want time.Duration) {
 	s.Helper()
 	began := time.Now()
 	for s.hasLink(serverA) {
-		s.pass(linkDelay)
+		synctest.Sleep(linkDelay)
 	}
 	if took := time.Since(began); took < want || took > want+time.Second {
 		s.Errorf("the connections have ended after %v, want %v", took, want)
@@ -155,7 +156,7 @@ func (s *poolSite) idleUsers(count int) (users []string, clients []*poolClient) 
 		users = append(users, user)
 		clients = append(clients, s.client(user, "SELECT INBOX", "IDLE"))
 	}
-	s.pass(settle)
+	synctest.Sleep(settle)
 	return users, clients
 }
 
@@ -193,11 +194,11 @@ func TestDrainFollowsServers(t *testing.T) {
 				s.setPace(rate, 0)
 				slowDown(s)
 				s.drain(serverA)
-				s.pass(3 * time.Second)
+				synctest.Sleep(3 * time.Second)
 				for _, user := range users {
 					s.direct(user, appendCommand)
 				}
-				s.pass(500 * time.Millisecond)
+				synctest.Sleep(500 * time.Millisecond)
 				served := 0
 				for _, c := range clients {
 					served += strings.Count(c.received(), "* 1 EXISTS")
@@ -206,7 +207,7 @@ func TestDrainFollowsServers(t *testing.T) {
 					t.Errorf("%d users are served, want %d", served, len(users)-rate)
 				}
 
-				s.pass(time.Minute)
+				synctest.Sleep(time.Minute)
 				for i, c := range clients {
 					s.expectOn(users[i], serverB)
 					c.expectConnected()
@@ -224,7 +225,7 @@ func TestOtherWaitsDoNotSlowDrain(t *testing.T) {
 			users, _ := s.idleUsers(20)
 			s.setPace(rate, 5*time.Second)
 			s.drain(serverA)
-			s.pass(12 * time.Second)
+			synctest.Sleep(12 * time.Second)
 			for _, user := range users {
 				s.expectOn(user, serverB)
 			}
@@ -239,7 +240,7 @@ func TestOtherWaitsDoNotSlowDrain(t *testing.T) {
 				s.client(user).begin("CREATE Slow")
 			}
 			s.drain(serverA)
-			s.pass(6 * time.Second)
+			synctest.Sleep(6 * time.Second)
 			for _, user := range users[12:] {
 				s.expectOn(user, serverB)
 			}
@@ -254,7 +255,7 @@ func TestFailedMovesDoNotStopDrain(t *testing.T) {
 		s.setPace(2, 0)
 		obstacles["other capabilities"](s)
 		s.drain(serverA)
-		s.pass(5 * time.Second)
+		synctest.Sleep(5 * time.Second)
 		for _, c := range clients {
 			c.expectEnd("* BYE")
 		}
@@ -266,13 +267,13 @@ func TestOnlyUnservedHintGoesFirst(t *testing.T) {
 	for name, drain := range map[string]func(s *poolSite, hintLate func()){
 		"in the queue": func(s *poolSite, hintLate func()) {
 			s.drain(serverA)
-			s.pass(2 * time.Second)
+			synctest.Sleep(2 * time.Second)
 			hintLate()
 		},
 		"at a slow server": func(s *poolSite, hintLate func()) {
 			s.hibernate(serverA, 3*time.Second)
 			s.drain(serverA)
-			s.pass(2 * time.Second)
+			synctest.Sleep(2 * time.Second)
 			hintLate()
 		},
 		"before a crash is noticed": func(s *poolSite, hintLate func()) {
@@ -286,7 +287,7 @@ func TestOnlyUnservedHintGoesFirst(t *testing.T) {
 				for _, user := range users {
 					s.store.Hint(user)
 				}
-				s.pass(time.Second)
+				synctest.Sleep(time.Second)
 
 				var withMail []string
 				drain(s, func() {
@@ -299,7 +300,7 @@ func TestOnlyUnservedHintGoesFirst(t *testing.T) {
 				})
 				const othersAhead = 3 // they may get their turns before the hinted users are in the queue
 				for len(s.loginsAt(serverB)) < len(withMail)+othersAhead {
-					s.pass(linkDelay)
+					synctest.Sleep(linkDelay)
 				}
 				for _, user := range withMail {
 					if s.heard(serverB, `"`+user) == 0 {

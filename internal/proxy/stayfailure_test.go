@@ -3,6 +3,7 @@ package proxy
 import (
 	"strings"
 	"testing"
+	"testing/synctest"
 	"time"
 
 	"github.com/starling-mail/starling/internal/proxy/director"
@@ -15,13 +16,13 @@ func TestHangingWriteDelaysMove(t *testing.T) {
 		idle := s.idleClient("SELECT INBOX")
 		s.slow(serverA, "CREATE", 15*time.Second)
 		writer.begin("CREATE Slow")
-		s.pass(time.Second)
+		synctest.Sleep(time.Second)
 		s.drain(serverA)
-		s.pass(time.Second)
+		synctest.Sleep(time.Second)
 		idle.ok(flagFirst)
 		s.expectOn(ada, serverA)
 		writer.expectOK()
-		s.pass(2 * settle)
+		synctest.Sleep(2 * settle)
 		s.expectOn(ada, serverB)
 		idle.ok("FETCH 1 FLAGS", `\Flagged`)
 	})
@@ -34,9 +35,9 @@ func TestInterruptedWriteIsNotRepeated(t *testing.T) {
 			idle := s.idleClient("SELECT INBOX", "IDLE")
 			s.slow(serverA, "SUBSCRIBE", 20*time.Second)
 			writer.begin("SUBSCRIBE INBOX")
-			s.pass(time.Second)
+			synctest.Sleep(time.Second)
 			causes[name](s)
-			s.pass(15 * time.Second)
+			synctest.Sleep(15 * time.Second)
 			writer.expectEnd("")
 			idle.expectConnected()
 			s.expectOn(ada, serverB)
@@ -55,11 +56,11 @@ func TestUploadOfLeavingClientIsNotStored(t *testing.T) {
 		uploader.ok("APPEND INBOX {4}")
 		s.crash(serverA)
 		for s.director.Held()["mail/"+serverA] > 0 {
-			s.pass(linkDelay)
+			synctest.Sleep(linkDelay)
 		}
-		s.pass(linkDelay)
+		synctest.Sleep(linkDelay)
 		uploader.Send("mail\r\n")
-		s.pass(15 * time.Second)
+		synctest.Sleep(15 * time.Second)
 		uploader.expectEnd("")
 		idle.expectConnected()
 		if s.heard(serverB, "APPEND") > 0 {
@@ -99,12 +100,12 @@ func TestFailedMove(t *testing.T) {
 				phone := s.idleClient("SELECT INBOX", "IDLE")
 				obstacle(s)
 				s.drain(serverA)
-				s.pass(500 * time.Millisecond)
+				synctest.Sleep(500 * time.Millisecond)
 				for command, c := range waiting {
 					c.begin(command)
 				}
 				writer.begin(flagFirst)
-				s.pass(35 * time.Second)
+				synctest.Sleep(35 * time.Second)
 
 				for command, c := range waiting {
 					c.expectEnd(goodbyes[command])
@@ -135,7 +136,7 @@ func TestFailedUrgentMove(t *testing.T) {
 					thunderbird := s.idleClient(isThunderbird, "SELECT INBOX", "IDLE")
 					obstacle(s)
 					causes[cause](s)
-					s.pass(time.Minute)
+					synctest.Sleep(time.Minute)
 					phone.expectEnd("* BYE")
 					if name == "no login" {
 						thunderbird.expectEnd("* BYE")
@@ -158,7 +159,7 @@ func TestHangingLoginCountsAgainstServer(t *testing.T) {
 			s.slow(serverA, "LOGOUT", logout)
 			s.slow(serverB, "LOGIN", 40*time.Second)
 			s.drain(serverA)
-			s.pass(logout + 20*time.Second)
+			synctest.Sleep(logout + 20*time.Second)
 			c.expectConnected()
 			s.expectOn(ada, serverC)
 		})
@@ -171,7 +172,7 @@ func TestHangingLoginIsNotRepeated(t *testing.T) {
 		c := s.idleClient("SELECT INBOX", "IDLE")
 		s.slow(serverB, "LOGIN", 40*time.Second)
 		s.drain(serverA)
-		s.pass(20 * time.Second)
+		synctest.Sleep(20 * time.Second)
 		c.expectEnd("* BYE")
 		if logins := s.heard(serverB, "LOGIN"); logins != 1 {
 			t.Errorf("%d logins, want 1", logins)
@@ -184,7 +185,7 @@ func TestHangingExaminationEndsMove(t *testing.T) {
 		c := s.idleClient("SELECT INBOX", "IDLE")
 		s.slow(serverB, "EXAMINE", 40*time.Second)
 		s.drain(serverA)
-		s.pass(17 * time.Second)
+		synctest.Sleep(17 * time.Second)
 		c.expectEnd("* BYE")
 	})
 }
@@ -199,14 +200,14 @@ func TestLimitEndsOnlySurplusCredentials(t *testing.T) {
 				second := s.clientWith(ada, "secret-second", "SELECT INBOX", "IDLE")
 				phone := s.clientWith(ada, "secret-surplus1", "SELECT INBOX", "IDLE")
 				thunderbird := s.clientWith(ada, "secret-surplus2", isThunderbird, "SELECT INBOX", "IDLE")
-				s.pass(settle)
+				synctest.Sleep(settle)
 				s.refuse(serverB, "secret-surplus", tooManyConnections)
 				cause(s)
-				s.pass(15 * time.Second)
+				synctest.Sleep(15 * time.Second)
 				phone.expectEnd("* BYE [UNAVAILABLE]")
 				thunderbird.expectEnd("* OK the server")
 				s.deliver(ada)
-				s.pass(settle)
+				synctest.Sleep(settle)
 				first.expectConnected("* 2 EXISTS")
 				second.expectConnected("* 2 EXISTS")
 				if logins := s.heard(serverB, "secret-second"); logins != 1 {
@@ -223,9 +224,9 @@ func TestLimitOfOthersEndsNobody(t *testing.T) {
 		c := s.idleClient("SELECT INBOX", "IDLE")
 		s.refuse(serverB, "LOGIN", tooManyConnections)
 		s.drain(serverA)
-		s.pass(10 * time.Second)
+		synctest.Sleep(10 * time.Second)
 		s.script(serverB, func(state *poolServerState) { state.answer = nil })
-		s.pass(15 * time.Second)
+		synctest.Sleep(15 * time.Second)
 		s.expectOn(ada, serverB)
 		c.expectConnected()
 	})
@@ -246,9 +247,9 @@ func TestOnlyNewMailMayDiffer(t *testing.T) {
 			withAndWithoutQResync(t, func(s *poolSite) {
 				c := s.idleClient("SELECT INBOX", "IDLE")
 				s.drain(serverA)
-				s.pass(500 * time.Millisecond)
+				synctest.Sleep(500 * time.Millisecond)
 				s.direct(ada, append([]string{"SELECT INBOX"}, tt.commands...)...)
-				s.pass(settle)
+				synctest.Sleep(settle)
 				if c.Closed() == tt.stays {
 					s.Errorf("received %q, want to stay: %t", c.received(), tt.stays)
 				}
@@ -264,7 +265,7 @@ func TestLastWriteGetsItsEvent(t *testing.T) {
 		s.slow(serverA, "UID FETCH", 3*time.Second)
 		s.direct(ada, "SELECT INBOX", `STORE 1 +FLAGS.SILENT (\Deleted)`, "EXPUNGE")
 		s.drain(serverA)
-		s.pass(15 * time.Second)
+		synctest.Sleep(15 * time.Second)
 		s.expectOn(ada, serverB)
 		c.expectConnected("* 1 EXPUNGE")
 		if events := s.events(); len(events) != 1 {
@@ -284,7 +285,7 @@ func TestUnreportedChangeDoesNotFailMove(t *testing.T) {
 		c := s.idleClient("SELECT INBOX", "IDLE")
 		s.direct(ada, "SELECT INBOX", flagFirst)
 		s.drain(serverA)
-		s.pass(settle)
+		synctest.Sleep(settle)
 		s.expectOn(ada, serverB)
 		c.expectConnected(`\Flagged`)
 	})
@@ -306,7 +307,7 @@ func TestMoveAvoidsFailingServer(t *testing.T) {
 				s.decide(director.Weight+"mail/"+serverB, "1000000")
 				fault(s)
 				s.drain(serverA)
-				s.pass(40 * time.Second)
+				synctest.Sleep(40 * time.Second)
 				for i, c := range clients {
 					c.expectConnected()
 					s.expectOn(users[i], serverC)
@@ -324,7 +325,7 @@ func TestFailoverFromFailingServer(t *testing.T) {
 		for _, user := range users {
 			clients = append(clients, s.client(user, "STATUS INBOX (UNSEEN)"))
 		}
-		s.pass(settle)
+		synctest.Sleep(settle)
 		s.refuse(serverA, "STATUS", "[UNAVAILABLE] Internal error")
 		for range 3 {
 			for _, c := range clients {
@@ -332,7 +333,7 @@ func TestFailoverFromFailingServer(t *testing.T) {
 				c.answer()
 			}
 		}
-		s.pass(15 * time.Second)
+		synctest.Sleep(15 * time.Second)
 		for i, c := range clients {
 			c.ok("NOOP")
 			s.expectOn(users[i], serverB)
@@ -345,9 +346,9 @@ func TestFrozenServerIsLeft(t *testing.T) {
 		c := s.idleClient("SELECT INBOX", "IDLE")
 		s.slow(serverA, "", 20*time.Second)
 		s.down(serverA)
-		s.pass(2 * settle)
+		synctest.Sleep(2 * settle)
 		s.deliver(ada)
-		s.pass(settle)
+		synctest.Sleep(settle)
 		s.expectOn(ada, serverB)
 		c.expectConnected("* 2 EXISTS")
 	})
@@ -365,7 +366,7 @@ func TestRefusalEndsOnlyItsCredential(t *testing.T) {
 			s.decide(director.Weight+"mail/"+serverB, "1000000")
 			s.refuse(serverB, "secret-old", "[AUTHENTICATIONFAILED] wrong")
 			s.drain(serverA)
-			s.pass(time.Minute)
+			synctest.Sleep(time.Minute)
 			outdated.expectEnd("* BYE [EXPIRED]")
 			current.expectConnected()
 			if tries := s.heard(serverB, "secret-old") + s.heard(serverC, "secret-old"); tries != 1 {
@@ -392,7 +393,7 @@ func TestPostLoginRefusalEndsOnlyItsCredential(t *testing.T) {
 			}
 		})
 		s.drain(serverA)
-		s.pass(time.Minute)
+		synctest.Sleep(time.Minute)
 		atHome.expectEnd("* BYE")
 		inOffice.expectConnected()
 		if tries := s.heard(serverB, "secret-home"); tries != 1 {

@@ -32,10 +32,7 @@ type WrongLogin struct {
 // after a made-up user of its domain has passed the password check.
 func (w WrongLogin) Probe(u *config.Upstream, try func(WrongLogin) error) error {
 	name, _ := cutMaster(u, w.User) // a master user can be locked too
-	domain := ""
-	if at := strings.LastIndexByte(name, '@'); at >= 0 {
-		domain = name[at+1:]
-	}
+	_, domain, _ := strings.CutLast(name, "@")
 	err := try(WrongLogin{User: passwordprobe.Name(domain), Mechanism: w.Mechanism})
 	_, passwordAccepted := errors.AsType[sessionError](err)
 	if err != nil && !passwordAccepted {

@@ -131,8 +131,8 @@ func clientNote(f ClientFault) Problem {
 // clientText returns the text of a note, whose subject is "USER ADDRESS" or "ADDRESS".
 func clientText(kind Kind, subject string, times int) string {
 	client := "A client at " + subject
-	if i := strings.LastIndex(subject, " "); i >= 0 {
-		client = "A client of " + subject[:i] + " at " + subject[i+1:]
+	if user, address, hasUser := strings.CutLast(subject, " "); hasUser {
+		client = "A client of " + user + " at " + address
 	}
 	switch kind {
 	case ClientStalled:

@@ -105,13 +105,11 @@ func TestCompareAll(t *testing.T) {
 			t.Errorf("a mailbox that was opened was read %d times", n)
 		}
 		read := snapshots()
-		time.Sleep(time.Second)
-		synctest.Wait()
+		synctest.Sleep(time.Second)
 		if n := snapshots() - read; n < rate-1 || n > rate+1 {
 			t.Errorf("%d mailboxes were read in a second, want %d", n, rate)
 		}
-		time.Sleep(2 * time.Second)
-		synctest.Wait()
+		synctest.Sleep(2 * time.Second)
 		for _, c := range clients[:watched] {
 			c.flush(t, true, 10)
 			c.same(t)

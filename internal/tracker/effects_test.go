@@ -74,8 +74,7 @@ func TestEachChangeByEachWay(t *testing.T) {
 			scenes[changeName+" by "+wayName] = func(s *scene) {
 				s.wantStoredFlags() // fills the cache
 				report(s, change(s.store))
-				time.Sleep(time.Second)
-				synctest.Wait()
+				synctest.Sleep(time.Second)
 				s.want("the client was woken", s.c.n.Load() > 0, true)
 				s.catchUp()
 				s.wantStoredFlags()
@@ -176,8 +175,7 @@ func TestReadsOfTheStore(t *testing.T) {
 			s.set.Log = zerolog.New(&log)
 			s.store.fail(errDown)
 			s.t.lost()
-			time.Sleep(10 * time.Second)
-			synctest.Wait()
+			synctest.Sleep(10 * time.Second)
 			reads := s.store.count("ChangesSince")
 			s.want(fmt.Sprint(reads, " reads are 10 to 25"), 10 <= reads && reads <= 25, true)
 			s.want("a warning", strings.Contains(log.String(), "cannot be brought up to date"), true)
@@ -202,8 +200,7 @@ func TestForgottenKeywords(t *testing.T) {
 			for known := c.listed + 1; known <= c.tolerated+1; known++ {
 				s.store.keywords = nil
 				s.flag(imap.Flag(fmt.Sprint("new", known)), 1)
-				time.Sleep(time.Second)
-				synctest.Wait()
+				synctest.Sleep(time.Second)
 				want := known
 				if known > c.tolerated {
 					want = 1

@@ -37,8 +37,7 @@ func TestLost(t *testing.T) {
 		}
 		store.add(1, 0)
 		close(slow.release)
-		time.Sleep(time.Second)
-		synctest.Wait()
+		synctest.Sleep(time.Second)
 		if bus.Stats().Lost == 0 {
 			t.Fatal("nothing was lost")
 		}
@@ -109,8 +108,7 @@ func TestGone(t *testing.T) {
 				w.store.expunge(3)
 				c := openClient(t, w.set, w.store)
 				tc.do(w)
-				time.Sleep(time.Second)
-				synctest.Wait()
+				synctest.Sleep(time.Second)
 				if tc.want == mailbox.Other {
 					c.flush(t, true, 10)
 					c.same(t)
@@ -258,8 +256,7 @@ func TestStoreFails(t *testing.T) {
 		if err := c.view.Reach(t.Context(), last.ModSeq); mailbox.KindOf(err) != mailbox.Unavailable {
 			t.Fatalf("Reach: %v", err)
 		}
-		time.Sleep(time.Minute)
-		synctest.Wait()
+		synctest.Sleep(time.Minute)
 		if n := w.store.count("ChangesSince"); n < 60 || n > 150 {
 			t.Errorf("asked %d times in a minute", n)
 		}
@@ -272,8 +269,7 @@ func TestStoreFails(t *testing.T) {
 		}
 		w.set.repairs.Add(-100_000)
 		w.store.fail(nil)
-		time.Sleep(2 * soonPause)
-		synctest.Wait()
+		synctest.Sleep(2 * soonPause)
 		c.flush(t, true, 10)
 		c.same(t)
 	})
@@ -294,8 +290,7 @@ func TestFailedSnapshotIsRepeated(t *testing.T) {
 
 		before := w.store.count("Snapshot")
 		w.store.fail(nil)
-		time.Sleep(2 * soonPause)
-		synctest.Wait()
+		synctest.Sleep(2 * soonPause)
 		if n := w.store.count("Snapshot") - before; n != 1 {
 			t.Errorf("%d snapshots after the store has recovered, want 1", n)
 		}
@@ -318,8 +313,7 @@ func TestTooManyEarly(t *testing.T) {
 			t.Errorf("%d Changes are kept", n)
 		}
 		tr.mu.Unlock()
-		time.Sleep(time.Second)
-		synctest.Wait()
+		synctest.Sleep(time.Second)
 		c.flush(t, true, 10)
 		c.same(t)
 	})

@@ -194,8 +194,7 @@ func (w *world) settle(t failer) {
 	if tr := w.tracker(); tr != nil {
 		tr.lost()
 	}
-	time.Sleep(time.Minute)
-	synctest.Wait()
+	synctest.Sleep(time.Minute)
 	for _, c := range w.clients {
 		if c.view.HasNews() {
 			c.flush(t, true, 7)

@@ -103,8 +103,7 @@ func TestRepairsAndErrors(t *testing.T) {
 			s.store.add(1, 0)
 			s.send(s.store.add(1, 0))
 			s.once("after", "ChangesSince", s.t.lost)
-			time.Sleep(s.set.GapWait)
-			synctest.Wait()
+			synctest.Sleep(s.set.GapWait)
 			s.wantReads("ChangesSince", 2)
 		},
 		"a withdrawn right ends the View": func(s *scene) {

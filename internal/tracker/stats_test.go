@@ -31,28 +31,24 @@ func TestStats(t *testing.T) {
 		w.deliver(1)
 		want.Gaps = 1
 		check("a gap")
-		time.Sleep(time.Second)
-		synctest.Wait()
+		synctest.Sleep(time.Second)
 		want.Repairs = 1
 		check("its repair")
 
 		w.store.expunge(3)
 		w.store.trim() // the expunge log is too short now
 		w.set.trackers[w.store.box].lost()
-		time.Sleep(time.Second)
-		synctest.Wait()
+		synctest.Sleep(time.Second)
 		want.Lost, want.Repairs, want.Resyncs = 1, 2, 1
 		check("a loss and a comparison")
 
 		w.store.fail(&mailbox.Error{Kind: mailbox.Unavailable, Op: "read", Err: errors.New("away")})
 		w.set.trackers[w.store.box].lost()
-		time.Sleep(50 * time.Millisecond)
-		synctest.Wait()
+		synctest.Sleep(50 * time.Millisecond)
 		want.Lost, want.Repairs, want.Failed = 2, 3, 1
 		check("a failure")
 		w.store.fail(nil)
-		time.Sleep(time.Minute)
-		synctest.Wait()
+		synctest.Sleep(time.Minute)
 
 		c.view.Close()
 		if s := w.set.Stats(); s.Views != 0 || s.Trackers != 1 || s.Bytes == 0 {

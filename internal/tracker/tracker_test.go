@@ -70,8 +70,7 @@ func TestGapWait(t *testing.T) {
 			if c.view.HasNews() || w.store.count("ChangesSince") > 0 {
 				t.Fatal("the gap was not waited for")
 			}
-			time.Sleep(2 * time.Millisecond)
-			synctest.Wait()
+			synctest.Sleep(2 * time.Millisecond)
 			c.flush(t, true, 10)
 			c.same(t)
 			w.deliver(0) // too late and harmless
@@ -223,8 +222,7 @@ func TestP3RegisterThenLoad(t *testing.T) {
 						w.network = nil
 						w.store.flag([]imap.UID{1}, imap.FlagSeen)
 						w.bus.Publish(w.network)
-						time.Sleep(time.Second)
-						synctest.Wait()
+						synctest.Sleep(time.Second)
 					}
 					c.flush(t, true, 10)
 					c.same(t)
@@ -395,8 +393,7 @@ func TestNewLineDuringFlush(t *testing.T) {
 			w.bus.Publish(w.network)
 		})
 		c.flush(t, true, 10)
-		time.Sleep(time.Second)
-		synctest.Wait()
+		synctest.Sleep(time.Second)
 		c.flush(t, true, 10)
 		c.same(t)
 	})

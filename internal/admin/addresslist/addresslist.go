@@ -68,10 +68,8 @@ var (
 
 // Check returns an error if no mail can be sent to a normalised name. The name need not have a domain.
 func Check(name string) error {
-	local := name
-	if at := strings.LastIndexByte(name, '@'); at >= 0 {
-		local = name[:at]
-		domain := name[at+1:]
+	local, domain, hasDomain := strings.CutLast(name, "@")
+	if hasDomain {
 		if !domainName().MatchString(domain) && !addressLiteral().MatchString(domain) {
 			return fmt.Errorf("%s cannot receive mail: %q is not a valid domain", name, domain)
 		}

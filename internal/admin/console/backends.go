@@ -53,11 +53,8 @@ func servesIMAP(port status.Backend) bool { return slices.Contains(port.Services
 
 // withoutPort turns UPSTREAM/HOST:PORT into UPSTREAM/HOST.
 func withoutPort(name string) string {
-	colon := strings.LastIndexByte(name, ':')
-	if colon < 0 {
-		return name
-	}
-	return name[:colon]
+	name, _, _ = strings.CutLast(name, ":")
+	return name
 }
 
 // ServiceNames returns a text such as "imap, lmtp", or "" if the services are unknown.

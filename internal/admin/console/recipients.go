@@ -19,8 +19,8 @@ func (v *request) recipientOf(address string, without []string) (string, error) 
 	for _, form := range forms {
 		names = append(names, form.Name)
 	}
-	if at := strings.LastIndexByte(names[0], '@'); at >= 0 {
-		names = append(names, "*"+names[0][at:])
+	if _, domain, hasDomain := strings.CutLast(names[0], "@"); hasDomain {
+		names = append(names, "*@"+domain)
 	}
 	for _, name := range names {
 		if slices.Contains(without, name) {

@@ -12,21 +12,16 @@ var placeholder = lazy.Regexp(`\{(user|local|domain|password|protocol)\}`)
 
 // part returns the part of the login that a placeholder names.
 func part(place string, l Login) string {
-	at := strings.LastIndexByte(l.User, '@')
+	local, domain, _ := strings.CutLast(l.User, "@")
 	switch place {
 	case "{password}":
 		return l.Password
 	case "{protocol}":
 		return l.protocol()
 	case "{domain}":
-		if at < 0 {
-			return ""
-		}
-		return l.User[at+1:]
+		return domain
 	case "{local}":
-		if at >= 0 {
-			return l.User[:at]
-		}
+		return local
 	}
 	return l.User
 }

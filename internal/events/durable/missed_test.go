@@ -62,8 +62,7 @@ func TestMissedForGood(t *testing.T) {
 			if err := s.ChangeGroup(t.Context(), "g", mailstore.GroupChange{Paused: &yes}); err != nil {
 				t.Fatal(err)
 			}
-			time.Sleep(time.Minute)
-			synctest.Wait()
+			synctest.Sleep(time.Minute)
 		}
 		const missed = "missed events for good"
 		time.Sleep(time.Minute)

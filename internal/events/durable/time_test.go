@@ -148,8 +148,7 @@ func TestPauses(t *testing.T) {
 			return errors.New("no")
 		})
 		mustWrite(t, n.Stores[0], box)
-		time.Sleep(time.Hour)
-		synctest.Wait()
+		synctest.Sleep(time.Hour)
 		if len(at) != durable.DefaultAttempts {
 			t.Fatalf("%d attempts", len(at))
 		}

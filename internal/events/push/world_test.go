@@ -196,8 +196,7 @@ func (w *world) pass(d time.Duration) { time.Sleep(d) }
 // after lets time pass, and compares the titles of all notices for a topic or token.
 func (w *world) after(d time.Duration, to string, titles ...string) []phone.Notice {
 	w.Helper()
-	time.Sleep(d)
-	synctest.Wait()
+	synctest.Sleep(d)
 	got := w.phones.Notices(to)
 	if !slices.EqualFunc(got, titles, func(n phone.Notice, title string) bool { return n.Title == title }) {
 		w.Fatalf("%s got %q, want %q", to, got, titles)

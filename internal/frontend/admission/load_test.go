@@ -69,8 +69,7 @@ func TestAdmissionFollowsTheCPUTime(t *testing.T) {
 			}
 			var concurrency []int
 			for range duration / tick {
-				time.Sleep(tick)
-				synctest.Wait()
+				synctest.Sleep(tick)
 				finished, computing := h.compute(q)
 				concurrency = append(concurrency, computing)
 				for _, turn := range finished {

@@ -56,7 +56,8 @@ func NewHandler(s Settings) http.Handler {
 // LoginName returns the name with which the user of a mail address logs in.
 func (s *Settings) LoginName(address string) string {
 	if s.LocalPart {
-		return address[:strings.LastIndexByte(address, '@')]
+		local, _, _ := strings.CutLast(address, "@")
+		return local
 	}
 	return address
 }
@@ -66,9 +67,9 @@ const maxAddress = 254
 
 // domainOf returns the domain of a mail address, or "" if the address is not valid.
 func domainOf(address string) string {
-	at := strings.LastIndexByte(address, '@')
-	if at < 1 || len(address) > maxAddress {
+	local, domain, _ := strings.CutLast(address, "@")
+	if local == "" || len(address) > maxAddress {
 		return ""
 	}
-	return address[at+1:]
+	return domain
 }

@@ -60,12 +60,6 @@ func (s *testSession) expect(t *testing.T, left, closed time.Duration) {
 	}
 }
 
-// pass lets fake time pass.
-func pass(d time.Duration) {
-	time.Sleep(d)
-	synctest.Wait()
-}
-
 func TestTimeForEachActivity(t *testing.T) {
 	const grace = 30 * time.Second
 	for name, tt := range map[string]struct {
@@ -99,7 +93,7 @@ func TestTimeForEachActivity(t *testing.T) {
 				s := newSession(tt.activity)
 				plan := NewPlan(tt.cause, Options{})
 				plan.Add(s)
-				pass(2 * grace)
+				synctest.Sleep(2 * grace)
 				s.expect(t, tt.left, tt.closed)
 				stays := tt.left == never
 				if mayWrite := s.work.Set(Writing); mayWrite != stays {
@@ -138,10 +132,10 @@ func TestTimeForDownloader(t *testing.T) {
 			plan := NewPlan(tt.cause, Options{})
 			plan.Add(endless)
 			plan.Add(short)
-			pass(takes - CheckInterval/2)
+			synctest.Sleep(takes - CheckInterval/2)
 			short.work.Touch(time.Now())
 			short.work.Set(Downloading)
-			pass(2 * grace)
+			synctest.Sleep(2 * grace)
 			got := []int64{endless.downloadEnded.Load(), endless.left.Load(), short.left.Load()}
 			want := []int64{int64(tt.downloadEnds), int64(tt.cutOff), int64(tt.leavesAfterCompletion)}
 			if !slices.Equal(got, want) {
@@ -157,7 +151,7 @@ func TestDownloadInSocketBuffer(t *testing.T) {
 		s := newSession(Downloading)
 		s.sentUntil = time.Now().Add(time.Minute)
 		NewPlan(NodeDrain, Options{Grace: MinTime}).Add(s)
-		pass(2 * time.Minute)
+		synctest.Sleep(2 * time.Minute)
 		s.expect(t, time.Minute+MinTime, never)
 	})
 }
@@ -171,7 +165,7 @@ func TestCutDownloadIsLogged(t *testing.T) {
 			plan := NewPlan(cause, Options{Grace: MinTime, Log: zerolog.New(io.Discard).Hook(count)})
 			plan.Add(newSession(Running | Downloading))
 			plan.Add(newSession(Running))
-			pass(MinTime)
+			synctest.Sleep(MinTime)
 			plan.WarnOfDownloads()
 			if got := lines.Load(); got != 1 {
 				t.Errorf("cause %d: got %d lines, want 1", cause, got)
@@ -190,7 +184,7 @@ func TestClientThatNeverPauses(t *testing.T) {
 				s.work.Set(activity)
 				s.work.Touch(time.Now())
 				s.work.Set(0)
-				pass(IdleAfter / 2)
+				synctest.Sleep(IdleAfter / 2)
 			}
 			s.expect(t, want, never)
 		})
@@ -203,7 +197,7 @@ func TestForce(t *testing.T) {
 		plan := NewPlan(NodeDrain, Options{})
 		plan.Add(s)
 		plan.Force()
-		pass(time.Second)
+		synctest.Sleep(time.Second)
 		s.expect(t, CheckInterval, CheckInterval+GoodbyeTime)
 	})
 }
@@ -213,10 +207,10 @@ func TestCancel(t *testing.T) {
 		s := newSession(Writing)
 		plan := NewPlan(Migration, Options{})
 		plan.Add(s)
-		pass(time.Minute)
+		synctest.Sleep(time.Minute)
 		plan.Cancel()
 		s.work.Set(0)
-		pass(time.Minute)
+		synctest.Sleep(time.Minute)
 		s.expect(t, never, never)
 		if s.work.Closing() || s.work.Planned() {
 			t.Error("the session may begin no new work")
@@ -230,9 +224,9 @@ func TestStricterPlanWins(t *testing.T) {
 		NewPlan(NodeDrain, Options{}).Add(s)
 		// If two plans check a session at the same moment, one may leave its decision to its next check.
 		const offset = CheckInterval / 2
-		pass(offset)
+		synctest.Sleep(offset)
 		NewPlan(Reload, Options{}).Add(s)
-		pass(time.Minute)
+		synctest.Sleep(time.Minute)
 		s.expect(t, offset+MinTime, offset+MinTime+GoodbyeTime)
 	})
 }
@@ -243,19 +237,19 @@ func TestPostponement(t *testing.T) {
 		plan := NewPlan(PoolMove, Options{})
 		first := newSession(Writing)
 		plan.Add(first)
-		pass(2 * MinTime)
+		synctest.Sleep(2 * MinTime)
 		idle, second := newSession(Waiting), newSession(Writing)
 		plan.Add(idle)
 		plan.Add(second)
-		pass(MinTime)
+		synctest.Sleep(MinTime)
 		idle.expect(t, never, never)
 
 		first.work.End()
-		pass(2 * MinTime)
+		synctest.Sleep(2 * MinTime)
 		if !idle.work.Stopped() || plan.Progress().Admitting {
 			t.Errorf("stopped: %t; %+v", idle.work.Stopped(), plan.Progress())
 		}
-		pass(time.Minute)
+		synctest.Sleep(time.Minute)
 		if !plan.Progress().Admitting {
 			t.Error("an overdue write keeps new sessions out")
 		}
@@ -271,18 +265,18 @@ func TestReadmittedSession(t *testing.T) {
 				plan := NewPlan(PoolMove, Options{})
 				first := newSession(Writing)
 				plan.Add(first)
-				pass(wait)
+				synctest.Sleep(wait)
 				deleting, writing := newSession(Uncommitted), newSession(Writing)
 				first.work.End()
 				switch added {
 				case "after the wait":
-					pass(2 * CheckInterval)
+					synctest.Sleep(2 * CheckInterval)
 				case "on another node":
 					plan = NewPlan(PoolMove, Options{Began: first.began})
 				}
 				plan.Add(deleting)
 				plan.Add(writing)
-				pass(want + 2*time.Second)
+				synctest.Sleep(want + 2*time.Second)
 
 				left := time.Duration(deleting.left.Load()).Round(time.Second)
 				if left != want || plan.Progress().Admitting || !writing.work.Closing() {

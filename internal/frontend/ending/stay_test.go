@@ -33,15 +33,15 @@ func TestWhichSessionsStay(t *testing.T) {
 					t.Error("a busy session has joined")
 				}
 				if tt.joins == never {
-					pass(2 * grace)
+					synctest.Sleep(2 * grace)
 				} else {
-					pass(tt.joins)
+					synctest.Sleep(tt.joins)
 				}
 				stays := tt.joins != never
 				if stay.Has(s) != stays || s.work.Stopped() == stays || s.work.Planned() == stays {
 					t.Errorf("joined: %t, stopped: %t, planned: %t", stay.Has(s), s.work.Stopped(), s.work.Planned())
 				}
-				pass(2 * grace)
+				synctest.Sleep(2 * grace)
 				if !plan.Progress().DoneFor(0) {
 					t.Error("the Plan still waits")
 				}
@@ -122,7 +122,7 @@ func TestSessionOfStayIsNotEnded(t *testing.T) {
 		stay.Add(s)
 		s.work.Set(Running)
 		NewPlan(PoolMove, Options{Grace: time.Second}).AddRelocatable(s, stay)
-		pass(time.Minute)
+		synctest.Sleep(time.Minute)
 		if s.work.Planned() || s.work.Stopped() {
 			t.Errorf("planned: %t, stopped: %t", s.work.Planned(), s.work.Stopped())
 		}
@@ -135,12 +135,12 @@ func TestSessionOfStayMayDownloadAgain(t *testing.T) {
 		s := newSession(Running | Writing)
 		stay := NewStay()
 		NewPlan(PoolMove, Options{Grace: time.Minute}).AddRelocatable(s, stay)
-		pass(MinTime + time.Second)
+		synctest.Sleep(MinTime + time.Second)
 		if !s.work.DownloadsEnd() {
 			t.Fatal("the time for downloads is not up")
 		}
 		s.work.Set(Waiting)
-		pass(2 * IdleAfter)
+		synctest.Sleep(2 * IdleAfter)
 		if !stay.Has(s) || s.work.DownloadsEnd() {
 			t.Errorf("has joined: %t; downloads end: %t", stay.Has(s), s.work.DownloadsEnd())
 		}

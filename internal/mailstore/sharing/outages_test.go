@@ -57,8 +57,7 @@ func TestWatcherWithSlowSource(t *testing.T) {
 			w.OnEvents(rightsChanged(guest.Account))
 			synctest.Wait()
 			w.Lost()
-			time.Sleep(time.Second)
-			synctest.Wait()
+			synctest.Sleep(time.Second)
 			s.set(mailbox.RightRead, nil)
 			time.Sleep(time.Minute)
 			if got := w.Table().Rights(guest, owner, box); got != mailbox.RightRead {

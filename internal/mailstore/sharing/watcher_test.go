@@ -120,8 +120,7 @@ func TestWatcher(t *testing.T) {
 		// The directory of several databases gets the new name after the event.
 		before := s.count()
 		w.OnEvents([]mailbox.Event{{Kind: mailbox.EventCredentialsChanged, Account: guest.Account, Name: "new", OldName: guest.Name}})
-		time.Sleep(2 * retryAfter)
-		synctest.Wait()
+		synctest.Sleep(2 * retryAfter)
 		if n := s.count() - before; n != 2 {
 			t.Errorf("after another name, the rights were read %d times, want 2", n)
 		}

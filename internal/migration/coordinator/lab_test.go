@@ -275,8 +275,7 @@ func (l *lab) migrate(actions ...string) *command {
 
 // outlastPause returns when pauses have expired, and the directors have compared their records.
 func (l *lab) outlastPause() {
-	time.Sleep(pauseLimit)
-	synctest.Wait()
+	synctest.Sleep(pauseLimit)
 }
 
 func (l *lab) must(err error) {

@@ -7,6 +7,7 @@ import (
 	"strings"
 	"sync"
 	"testing"
+	"testing/synctest"
 	"time"
 
 	"github.com/rs/zerolog"
@@ -24,7 +25,7 @@ func TestOnlyOneFindsOut(t *testing.T) {
 		if _, err := s.Login(t.Context(), "ada", secret); err == nil {
 			t.Fatal("logged in to a server that is down")
 		}
-		later(time.Second)
+		synctest.Sleep(time.Second)
 		f.set(func() { f.down, f.noGreeting = false, true })
 		start := time.Now()
 		var all sync.WaitGroup
@@ -117,7 +118,7 @@ func TestLog(t *testing.T) {
 			log.take()
 			f.cut()
 			for range 3 {
-				later(time.Minute)
+				synctest.Sleep(time.Minute)
 				if l, err := a.session.Get(t.Context(), connpool.Need{}); err == nil {
 					l.Release()
 				}
@@ -145,7 +146,7 @@ func TestRefusalEndsOutage(t *testing.T) {
 			t.Fatalf("the server is not down: %v", err)
 		}
 		f.set(func() { f.down, f.password = false, "other" })
-		later(time.Minute)
+		synctest.Sleep(time.Minute)
 		if _, err := s.Login(t.Context(), "ada", secret); !imapclient.LoginRefused(err) {
 			t.Fatal(err)
 		}
@@ -169,7 +170,7 @@ func TestBackOff(t *testing.T) {
 		f.set(func() { f.down = true })
 		for range 60_000 {
 			isReachable()
-			later(10 * time.Millisecond)
+			synctest.Sleep(10 * time.Millisecond)
 		}
 		// The pause grows from 0.25 s to 8 s in 6 steps. Each later pause takes 4 to 8 s.
 		if n := len(f.dials); n < 75 || n > 160 {
@@ -178,7 +179,7 @@ func TestBackOff(t *testing.T) {
 		f.set(func() { f.down = false })
 		start := time.Now()
 		for !isReachable() {
-			later(10 * time.Millisecond)
+			synctest.Sleep(10 * time.Millisecond)
 		}
 		if d := time.Since(start); d > 16*time.Second {
 			t.Errorf("found again after %v", d)

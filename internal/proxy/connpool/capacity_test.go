@@ -3,6 +3,7 @@ package connpool_test
 import (
 	"fmt"
 	"testing"
+	"testing/synctest"
 	"time"
 
 	"github.com/starling-mail/starling/internal/proxy/connpool"
@@ -48,7 +49,7 @@ func TestUnusedConnectionWatches(t *testing.T) {
 		c := logIn(t, s, secret)
 		watchAll(t, c.ctx, c.session())
 		c.mustRun()
-		later(3 * time.Second)
+		synctest.Sleep(3 * time.Second)
 		if _, err := watch(t, c.ctx, c.session(), true); err != nil {
 			t.Error(err)
 		}
@@ -64,7 +65,7 @@ func TestNewClientAvoidsHangingConnection(t *testing.T) {
 				f.mute = nc
 			}
 		})
-		later(2 * time.Second)
+		synctest.Sleep(2 * time.Second)
 		c := logIn(t, s, secret)
 		if err := runOnce(c.ctx, c.session(), &imapclient.Unselect{}); err != nil {
 			t.Error(err)

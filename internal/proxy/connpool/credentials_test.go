@@ -6,6 +6,7 @@ import (
 	"sync"
 	"sync/atomic"
 	"testing"
+	"testing/synctest"
 	"time"
 
 	"github.com/starling-mail/starling/internal/proxy/connpool"
@@ -102,7 +103,7 @@ func TestOwnConnectionsOnly(t *testing.T) {
 			for _, need := range []connpool.Need{{}, {Fresh: true}} {
 				reader.expectOn(need, "reader")
 				owner.expectOn(need, "secret")
-				later(time.Hour)
+				synctest.Sleep(time.Hour)
 			}
 			for _, c := range []*client{reader, owner} {
 				l := getWatcher(t, c.session())
@@ -147,12 +148,12 @@ func TestOneConnectionIsKept(t *testing.T) {
 		logIn(t, s, secret).expectOn(connpool.Need{Fresh: true}, "secret")
 		phone := logIn(t, s, password("phone"))
 		_, logins := f.count()
-		later(time.Hour)
+		synctest.Sleep(time.Hour)
 		if open, now := f.count(); open != 2 || now != logins || f.noops < 4 || f.noops > 5 {
 			t.Errorf("in an hour: %d connections, %d logins, %d NOOPs", open, now-logins, f.noops)
 		}
 		phone.credential.Release(phone)
-		later(time.Second)
+		synctest.Sleep(time.Second)
 		if open, _ := f.count(); open != 1 {
 			t.Errorf("%d connections for one credential with clients", open)
 		}
@@ -167,11 +168,11 @@ func TestKickEndsOneCredential(t *testing.T) {
 			f.set(func() { f.others, f.checkable = []string{"phone", "toor"}, true })
 			phone, laptop := logIn(t, s, login("phone")), logIn(t, s, login("secret"))
 			f.set(func() { f.others = []string{"toor"} })
-			later(time.Hour)
+			synctest.Sleep(time.Hour)
 			phone.expectEnded(false) // like a direct connection
 
 			f.kick("phone")
-			later(time.Second)
+			synctest.Sleep(time.Second)
 			phone.expectEnded(true)
 			if _, err := phone.run(connpool.Need{}); !imapclient.LoginRefused(err) {
 				t.Errorf("a command after the end: %v", err)
@@ -190,7 +191,7 @@ func TestRefusalKeepsConnections(t *testing.T) {
 		c := logIn(t, s, secret)
 		f.set(func() { f.password = "other" })
 		for range 3 {
-			later(time.Hour)
+			synctest.Sleep(time.Hour)
 			c.expectOn(connpool.Need{Fresh: true}, "secret")
 		}
 		c.expectEnded(false)
@@ -198,7 +199,7 @@ func TestRefusalKeepsConnections(t *testing.T) {
 			t.Errorf("%d failed logins", f.refused)
 		}
 		f.cut()
-		later(2 * time.Second)
+		synctest.Sleep(2 * time.Second)
 		c.expectEnded(true)
 	})
 }
@@ -237,7 +238,7 @@ func TestRefusalsFailClosed(t *testing.T) {
 				}
 				commands.Wait()
 				c.expectEnded(ends)
-				later(10 * time.Minute)
+				synctest.Sleep(10 * time.Minute)
 				f.set(func() {
 					f.password = "secret"
 					if ends && f.refused != 1 || f.refused > 160 {
@@ -259,7 +260,7 @@ func TestVagueRefusalsSlowDown(t *testing.T) {
 		logIn(t, s, secret)
 		f.set(func() { f.password, f.refusal = "other", "NO try again later" })
 		f.cut()
-		later(10 * time.Minute)
+		synctest.Sleep(10 * time.Minute)
 		if f.refused > 16 {
 			t.Errorf("%d failed logins in 10 minutes", f.refused)
 		}
@@ -292,10 +293,10 @@ func TestLookupDownAtKick(t *testing.T) {
 			l.Verified, l.Verifier = true, &directory
 			c := logIn(t, s, l)
 			f.cut()
-			later(time.Minute)
+			synctest.Sleep(time.Minute)
 			c.expect("toor")
 			directory.answer.Store(answer)
-			later(10 * time.Second)
+			synctest.Sleep(10 * time.Second)
 			c.expectEnded(ends)
 		})
 	}

@@ -3,6 +3,7 @@ package connpool_test
 import (
 	"strings"
 	"testing"
+	"testing/synctest"
 	"time"
 
 	"github.com/starling-mail/starling/internal/proxy/connpool"
@@ -22,7 +23,7 @@ func TestRestartIsNotReportedAsLimit(t *testing.T) {
 		}
 		f.cut()
 		f.set(func() { f.perAddress = 0 })
-		later(time.Second)
+		synctest.Sleep(time.Second)
 		c.mustRun()
 		if limit := c.account.Usage().Limit; !limit.At.IsZero() {
 			t.Errorf("after the restart: %+v", limit)

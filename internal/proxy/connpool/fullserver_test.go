@@ -4,6 +4,7 @@ import (
 	"slices"
 	"strings"
 	"testing"
+	"testing/synctest"
 	"time"
 
 	"github.com/starling-mail/starling/internal/proxy/connpool"
@@ -34,14 +35,14 @@ func TestHangUpsInLogins(t *testing.T) {
 			}
 			for user := range strings.FieldsSeq(logins) {
 				if user == "-" {
-					later(2 * time.Minute)
+					synctest.Sleep(2 * time.Minute)
 					continue
 				}
 				_, err := s.Login(t.Context(), user, connpool.Login{Auth: imapclient.PasswordLogin(user, "secret")})
 				if (err == nil) != (user == "healthy") {
 					t.Fatalf("login of %s: %v", user, err)
 				}
-				later(2 * time.Second)
+				synctest.Sleep(2 * time.Second)
 			}
 			if got := slices.ContainsFunc(watchers, preempted); got != wantPreempted {
 				t.Errorf("after the logins %q, a watcher is preempted: got %t, want %t", logins, got, wantPreempted)

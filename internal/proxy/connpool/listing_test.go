@@ -2,6 +2,7 @@ package connpool_test
 
 import (
 	"testing"
+	"testing/synctest"
 	"time"
 
 	"github.com/starling-mail/starling/internal/proxy/connpool"
@@ -48,7 +49,7 @@ func TestListingAvoidsOlderConnections(t *testing.T) {
 				if err != nil {
 					t.Fatal(err)
 				}
-				later(2 * time.Minute)
+				synctest.Sleep(2 * time.Minute)
 				desk := logIn(t, s, secret)
 				c.prepare(scene{t, f, desk, desk.lease()})
 				before, _ := f.count()
@@ -73,5 +74,5 @@ func TestListingAvoidsOlderConnections(t *testing.T) {
 func closeLease(l *connpool.Lease) {
 	l.Close()
 	l.Release()
-	later(0)
+	synctest.Sleep(0)
 }

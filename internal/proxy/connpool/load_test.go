@@ -55,8 +55,7 @@ func TestRandomLoad(t *testing.T) {
 			}
 			all.Wait()
 			f.set(func() { f.silent = false })
-			time.Sleep(time.Hour) // longer than any back-off and MaxIdle
-			synctest.Wait()
+			synctest.Sleep(time.Hour) // longer than any back-off and MaxIdle
 			if open, _ := f.count(); open != 0 {
 				t.Errorf("%d connections are left", open)
 			}

@@ -5,6 +5,7 @@ import (
 	"net/netip"
 	"sync"
 	"testing"
+	"testing/synctest"
 	"time"
 
 	"github.com/starling-mail/starling/internal/proxy/connpool"
@@ -57,7 +58,7 @@ func TestByeWithoutClose(t *testing.T) {
 				f.mute = nc
 			}
 		})
-		later(time.Minute + imapclient.DefaultTimeouts().Response)
+		synctest.Sleep(time.Minute + imapclient.DefaultTimeouts().Response)
 		c.expectEnded(true)
 	})
 }
@@ -156,10 +157,10 @@ func TestBannedAddress(t *testing.T) {
 				for _, address := range addresses {
 					clients[address] = logIn(t, s, from(address))
 				}
-				later(time.Hour)
+				synctest.Sleep(time.Hour)
 				f.set(func() { f.banned = banned })
 				f.kick(kicked)
-				later(time.Second)
+				synctest.Sleep(time.Second)
 				for address, c := range clients {
 					if address == banned || kicked == banned { // a direct client would have ended too
 						c.expectEnded(address == banned)
@@ -243,7 +244,7 @@ func TestOneFailureForAllAddresses(t *testing.T) {
 		laptop := logIn(t, s, password("laptop"))
 		f.set(func() { f.password = "other" })
 		f.kick("secret")
-		later(time.Minute)
+		synctest.Sleep(time.Minute)
 		for _, c := range team {
 			c.expectEnded(true)
 		}
@@ -278,7 +279,7 @@ func TestLastingLimitIsTestedSeldom(t *testing.T) {
 		first := logIn(t, s, from("192.0.2.1"))
 		logIn(t, s, from("192.0.2.2"))
 		_, before := f.count()
-		later(10 * time.Minute)
+		synctest.Sleep(10 * time.Minute)
 		if _, now := f.count(); now-before > 15 {
 			t.Errorf("%d attempts in 10 minutes", now-before)
 		}

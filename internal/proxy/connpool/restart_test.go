@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"sync"
 	"testing"
+	"testing/synctest"
 	"time"
 
 	"github.com/starling-mail/starling/internal/frontend/admission"
@@ -30,7 +31,7 @@ func TestLoginsAfterRestart(t *testing.T) {
 			}
 			f.set(func() { f.down = true })
 			f.cut()
-			later(c.outage)
+			synctest.Sleep(c.outage)
 			f.set(func() { f.down, f.penalty, f.loginWork = false, c.penalty, c.loginWork })
 
 			var logins sync.WaitGroup
@@ -47,11 +48,11 @@ func TestLoginsAfterRestart(t *testing.T) {
 						t.Errorf("%+v: login %d takes %v", c, i, took)
 					}
 				})
-				later(100 * time.Millisecond)
+				synctest.Sleep(100 * time.Millisecond)
 			}
 			logins.Wait()
-			later(idleClients * c.penalty / 25) // so many log in at a time
-			later(idleClients * c.loginWork)
+			synctest.Sleep(idleClients * c.penalty / 25) // so many log in at a time
+			synctest.Sleep(idleClients * c.loginWork)
 			if open, _ := f.count(); open != idleClients {
 				t.Errorf("%+v: %d idle clients have a connection again", c, open)
 			}
@@ -67,7 +68,7 @@ func TestLoginsDuringOutage(t *testing.T) {
 	bubble(t, nil, func(t *testing.T, f *backend, s *connpool.Server) {
 		f.set(func() { f.down = true })
 		var logins sync.WaitGroup
-		for end := time.Now().Add(outage); time.Now().Before(end); later(10 * time.Millisecond) {
+		for end := time.Now().Add(outage); time.Now().Before(end); synctest.Sleep(10 * time.Millisecond) {
 			logins.Go(func() {
 				began := time.Now()
 				_, err := s.Login(t.Context(), "ada", secret)
@@ -105,7 +106,7 @@ func TestFailedLoginsLeaveNothing(t *testing.T) {
 				}
 				f.set(func() { fault(f) })
 				f.cut()
-				later(3 * time.Second) // bubble checks the rest
+				synctest.Sleep(3 * time.Second) // bubble checks the rest
 			})
 		})
 	}
@@ -132,7 +133,7 @@ func TestNoLoginsForClientsThatHaveLeft(t *testing.T) {
 				}
 			})
 		}
-		later(time.Millisecond)
+		synctest.Sleep(time.Millisecond)
 		a, err := s.Login(admission.WithClient(t.Context(), func() bool { return false }), "patient", secret)
 		if err != nil {
 			t.Fatal(err)

@@ -61,7 +61,7 @@ func (c *client) startWatcher(name string) *watcher {
 			l.Release()
 		}
 	}()
-	later(2 * time.Second)
+	synctest.Sleep(2 * time.Second)
 	return w
 }
 
@@ -102,10 +102,10 @@ func TestSessionOfOneClient(t *testing.T) {
 		inbox.expect(t, scheduler.None)
 
 		command := c.lease()
-		later(time.Minute)
+		synctest.Sleep(time.Minute)
 		inbox.expect(t, scheduler.Busy)
 		command.Release()
-		later(scheduler.Settle)
+		synctest.Sleep(scheduler.Settle)
 		inbox.expect(t, scheduler.None)
 		f.expectCounts(t, 1, 1)
 	})
@@ -118,7 +118,7 @@ func TestSessionOfSeveralClients(t *testing.T) {
 		f.expectCounts(t, 1, 1)
 		leases := []*connpool.Lease{c.lease(), c.lease(), c.lease()}
 		fourth := c.session().Request(scheduler.Request{Kind: scheduler.Command})
-		later(time.Minute)
+		synctest.Sleep(time.Minute)
 		f.expectCounts(t, 3, 3)
 
 		leases[0].Release()
@@ -129,7 +129,7 @@ func TestSessionOfSeveralClients(t *testing.T) {
 		for _, l := range append(leases, l) {
 			l.Release()
 		}
-		later(time.Hour)
+		synctest.Sleep(time.Hour)
 		f.expectCounts(t, 1, 3)
 	})
 }
@@ -142,13 +142,13 @@ func TestSessionAtBackendLimit(t *testing.T) {
 		c := logInMany(t, s, 2)
 		work := c.startWatcher("Work")
 		inbox := c.startWatcher("INBOX")
-		later(10 * time.Second)
+		synctest.Sleep(10 * time.Second)
 		inbox.expect(t, scheduler.None)
 		work.expect(t, scheduler.BackendLimit)
 		c.mustRun()
 
 		f.set(func() { f.most = 0 })
-		later(scheduler.MaxRefusalDelay + time.Second)
+		synctest.Sleep(scheduler.MaxRefusalDelay + time.Second)
 		inbox.expect(t, scheduler.None)
 		work.expect(t, scheduler.None)
 	})
@@ -162,7 +162,7 @@ func TestSessionYieldsToLogin(t *testing.T) {
 		c := logInMany(t, s, 2)
 		inbox, work := c.startWatcher("INBOX"), c.startWatcher("Work")
 		logIn(t, s, password("phone")).expect("phone")
-		later(2 * time.Second)
+		synctest.Sleep(2 * time.Second)
 		inbox.expect(t, scheduler.None)
 		work.expect(t, scheduler.BackendLimit)
 	})
@@ -182,7 +182,7 @@ func TestSessionOutlivesOutage(t *testing.T) {
 		inbox.expect(t, scheduler.Unreachable)
 
 		f.set(func() { f.down = false })
-		later(time.Minute)
+		synctest.Sleep(time.Minute)
 		inbox.expect(t, scheduler.None)
 		c.expectEnded(false)
 		if lost := c.session().Lost(); lost != 1 {
@@ -216,7 +216,7 @@ func TestSessionEndsWithItsPassword(t *testing.T) {
 		f.set(func() { f.password = "other" })
 		c.startWatcher("INBOX")
 		c.startWatcher("Work").expect(t, scheduler.Refused)
-		later(time.Hour)
+		synctest.Sleep(time.Hour)
 		c.expect("secret")
 		f.expectCounts(t, 1, 2)
 
@@ -241,11 +241,11 @@ func TestSessionReplacesHungConnection(t *testing.T) {
 		until, end := context.WithCancel(t.Context())
 		answered := c.session().ExpectAnswer(l, until)
 		defer answered()
-		later(time.Hour)
+		synctest.Sleep(time.Hour)
 		end()
-		later(c.session().CheckTimeout() - time.Millisecond)
+		synctest.Sleep(c.session().CheckTimeout() - time.Millisecond)
 		f.expectCounts(t, 1, 1)
-		later(time.Second)
+		synctest.Sleep(time.Second)
 		f.expectCounts(t, 1, 2)
 		if l.Err() == nil {
 			t.Error("the hung connection is still open")
@@ -264,10 +264,10 @@ func TestSessionPin(t *testing.T) {
 		}
 		retire := c.session().Pin(l, func() { t.Error("the pinned connection has ended") })
 		l.Release()
-		later(time.Hour)
+		synctest.Sleep(time.Hour)
 		f.expectCounts(t, 2, 2)
 		retire()
-		later(time.Second)
+		synctest.Sleep(time.Second)
 		f.expectCounts(t, 1, 2)
 	})
 }

@@ -7,6 +7,7 @@ import (
 	"strings"
 	"syscall"
 	"testing"
+	"testing/synctest"
 	"time"
 
 	"github.com/starling-mail/starling/internal/mailstore"
@@ -78,9 +79,9 @@ func TestRetryTCP(t *testing.T) {
 			_, _ = s.Login(t.Context(), "ada", secret)
 			for range 1000 {
 				go try(s)
-				later(10 * time.Millisecond)
+				synctest.Sleep(10 * time.Millisecond)
 			}
-			later(time.Minute)
+			synctest.Sleep(time.Minute)
 			attempts = len(f.dials)
 
 			f.set(func() { f.down = false })

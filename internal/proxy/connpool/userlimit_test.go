@@ -16,12 +16,6 @@ import (
 	"github.com/starling-mail/starling/mailbox"
 )
 
-// later lets time pass.
-func later(d time.Duration) {
-	time.Sleep(d)
-	synctest.Wait()
-}
-
 // watch leases a watcher's connection, and releases it when it is preempted or the test ends.
 func watch(t *testing.T, ctx context.Context, s connpool.Session, optional bool) (*connpool.Lease, error) {
 	kind := scheduler.WatchInbox
@@ -88,7 +82,7 @@ func TestCommandPreemptsWatcher(t *testing.T) {
 					t.Errorf("limit %d: watcher %d is preempted: %t", limit, i, preempted(l))
 				}
 			}
-			later(time.Minute / 2)
+			synctest.Sleep(time.Minute / 2)
 			c.mustRun()
 			if _, err := watch(t, c.ctx, c.session(), false); err != nil {
 				t.Errorf("limit %d: the main watcher does not get the idle connection: %v", limit, err)
@@ -127,7 +121,7 @@ func TestLoginAtLimitOfTwo(t *testing.T) {
 				if _, err := watch(t, first.ctx, first.session(), false); err != nil {
 					t.Errorf("%s: no watcher: %v", second, err)
 				}
-				later(time.Minute)
+				synctest.Sleep(time.Minute)
 			}
 			first.expectEnded(false)
 			other.expectEnded(false)
@@ -142,7 +136,7 @@ func TestLimitIsTestedAgain(t *testing.T) {
 		f.set(func() { f.most = 3 })
 		c := logIn(t, s, secret)
 		for range 3 {
-			later(time.Minute)
+			synctest.Sleep(time.Minute)
 			watchAll(t, c.ctx, c.session())
 		}
 		if text := log.take(); !strings.Contains(text, "backend limits the connections of a user") || strings.Count(text, "\n") != 1 {
@@ -152,7 +146,7 @@ func TestLimitIsTestedAgain(t *testing.T) {
 		if _, err := watch(t, c.ctx, c.session(), true); err == nil {
 			t.Error("the limit does not count")
 		}
-		later(5 * time.Second)
+		synctest.Sleep(5 * time.Second)
 		if n := len(watchAll(t, c.ctx, c.session())); n != connpool.DefaultOptions(nil).MaxWatchers-3 {
 			t.Errorf("%d more watchers when there is room", n)
 		}
@@ -192,7 +186,7 @@ func TestMoreUsersThanConnections(t *testing.T) {
 			c.mustRun()
 		}
 		_, logins := f.count()
-		later(time.Minute)
+		synctest.Sleep(time.Minute)
 		if _, now := f.count(); now != logins {
 			t.Errorf("%d logins without a command", now-logins)
 		}
@@ -229,7 +223,7 @@ func TestLoginWaitsForACommand(t *testing.T) {
 			busy := logInMany(t, s, 2)
 			download := busy.lease()
 			defer download.Release()
-			later(100 * time.Millisecond) // the command that has run longest counts as the download
+			synctest.Sleep(100 * time.Millisecond) // the command that has run longest counts as the download
 			command := get(t, busy.session(), connpool.Need{})
 			time.AfterFunc(time.Second, func() {
 				if command.Err() != nil {
@@ -284,7 +278,7 @@ func TestWatcherReturnsAfterTheCommand(t *testing.T) {
 			returned <- again
 		}()
 		command := get(t, c.session(), connpool.Need{})
-		later(50 * time.Millisecond)
+		synctest.Sleep(50 * time.Millisecond)
 		command.Release()
 		if again := <-returned; again != nil {
 			defer again.Release()

@@ -7,6 +7,7 @@ import (
 	"slices"
 	"sync/atomic"
 	"testing"
+	"testing/synctest"
 	"time"
 
 	"github.com/starling-mail/starling/e2e/testhost"
@@ -21,7 +22,7 @@ func (d *Director) loseMount(address string) {
 		d.healthOf(address).OpenedInbox(account, 1)
 		d.healthOf(address).OpenedInbox(account, 2)
 	}
-	elapse(time.Second)
+	synctest.Sleep(time.Second)
 }
 
 // TestReplacedInboxes: the recipient moves without further proof, but only to a healthier server.
@@ -44,7 +45,7 @@ func TestReplacedInboxes(t *testing.T) {
 			tt.change(d, "c")
 			nodes[1].loseMount("a")
 			err := d.AdmitRecipient(d.mustHold(t, "ada"))
-			elapse(time.Second)
+			synctest.Sleep(time.Second)
 			if (err != nil) != tt.moves || mustLeave(ada) != tt.moves || mustLeave(bob) {
 				t.Errorf("the others %s: got %v; ada leaves: %t, bob: %t", others, err, mustLeave(ada), mustLeave(bob))
 			}
@@ -152,7 +153,7 @@ func (s *deliverySim) run(r *rand.Rand) {
 	for queued.Load() > 0 {
 		anyNode().healthOf("b").Served(health.LMTP, "another user", resultOK) // the proof that a domain needs
 		exchangeEvidence(s.nodes)
-		elapse(time.Second)
+		synctest.Sleep(time.Second)
 	}
 	for _, h := range clients {
 		if h.Address() != "a" && mustLeave(h) {

@@ -2,6 +2,7 @@ package director
 
 import (
 	"testing"
+	"testing/synctest"
 	"time"
 
 	"github.com/starling-mail/starling/internal/proxy/health"
@@ -22,9 +23,9 @@ func TestNoEarlyReturn(t *testing.T) {
 		if other := s.nodes[0].mustHold(t, "eve@example.net"); other.Address() != "a" {
 			t.Errorf("a user who has never left gets %s", other.Address())
 		}
-		elapse(remaining - time.Second)
+		synctest.Sleep(remaining - time.Second)
 		s.expectWait(2)
-		elapse(time.Second)
+		synctest.Sleep(time.Second)
 		s.visit(2, "a")
 	})
 }
@@ -34,21 +35,21 @@ func TestNoEarlyReturnByThirdMajority(t *testing.T) {
 	onTwoServers(t, func(t *testing.T, n *network, nodes []*Director) {
 		s := &expirySite{network: n, nodes: nodes}
 		s.separate("n1", "n3")
-		elapse(2 * lease)
+		synctest.Sleep(2 * lease)
 		s.visit(0, "a")
 
 		s.heal()
 		s.separate("n2", "n1")
 		s.stop("a")
-		elapse(2 * lease)
+		synctest.Sleep(2 * lease)
 		s.visit(1, "b")
 
 		s.heal()
 		s.separate("n3", "n2")
 		s.stop("b")
-		elapse(2 * lease)
+		synctest.Sleep(2 * lease)
 		s.expectWait(2)
-		elapse(UserExpiry)
+		synctest.Sleep(UserExpiry)
 		s.visit(2, "a")
 	})
 }
@@ -59,22 +60,22 @@ func TestMissedReturn(t *testing.T) {
 	for name, endWait := range map[string]func(*expirySite){
 		"the voter is back": func(s *expirySite) {
 			s.heal()
-			elapse(2 * lease)
+			synctest.Sleep(2 * lease)
 		},
-		"the user expires": func(*expirySite) { elapse(UserExpiry) },
+		"the user expires": func(*expirySite) { synctest.Sleep(UserExpiry) },
 	} {
 		t.Run(name, func(t *testing.T) {
 			afterFailover(t, func(t *testing.T, s *expirySite, _ time.Time) {
 				s.separate("n3", "n1", "n2")
-				elapse(2 * lease)
+				synctest.Sleep(2 * lease)
 				s.decide(State+"pool/b", Down)
 				s.visit(0, "a")
 				s.heal()
 				s.decide(State+"pool/b", "")
-				elapse(2 * lease)
+				synctest.Sleep(2 * lease)
 
 				s.separate("n2", "n1", "n3")
-				elapse(2 * lease)
+				synctest.Sleep(2 * lease)
 				s.expectWait(0)
 				s.expectWait(2)
 				endWait(s)
@@ -101,7 +102,7 @@ func TestFailoverWithoutTarget(t *testing.T) {
 		d.exclude(b, failover{Name: group.name, Server: b.hash})
 		d.mu.Unlock()
 		s.visit(0, "b")
-		elapse(lease)
+		synctest.Sleep(lease)
 		if mustLeave(h) {
 			t.Error("the sessions on another node end")
 		}
@@ -118,7 +119,7 @@ func TestFailoverAwaitsExpiry(t *testing.T) {
 			d.healthOf("a").Served(health.LMTP, "eve@example.net", resultOK)
 			d.condemn("b")
 			d.healthOf("b").Served(health.LMTP, expiringUser, resultFailed)
-			elapse(time.Second)
+			synctest.Sleep(time.Second)
 			if time.Since(left) >= UserExpiry {
 				continue
 			}
@@ -181,7 +182,7 @@ func TestEndsOfWaitForReturn(t *testing.T) {
 		}, "c"},
 		"the substitute is back": {func(s *expirySite) {
 			s.heal()
-			elapse(lease)
+			synctest.Sleep(lease)
 		}, "b"},
 	} {
 		t.Run(name, func(t *testing.T) {
@@ -205,7 +206,7 @@ func TestHalfWorkingSubstitute(t *testing.T) {
 			if !h.Refused() {
 				t.Error("the refusal is permanent")
 			}
-			elapse(10 * time.Millisecond)
+			synctest.Sleep(10 * time.Millisecond)
 			return h.AwaitsReturn()
 		}
 		for time.Since(left) < UserExpiry-lease {
@@ -214,10 +215,10 @@ func TestHalfWorkingSubstitute(t *testing.T) {
 				t.Error("the node does not know of the wait")
 			}
 			s.visit(1, "b")
-			elapse(lease / 2)
+			synctest.Sleep(lease / 2)
 		}
 		refuse()
-		elapse(lease)
+		synctest.Sleep(lease)
 		s.visit(0, "a")
 	})
 }
@@ -242,7 +243,7 @@ func TestConnectedUserAwaitsReturn(t *testing.T) {
 		if !awaitsAfterFailure() {
 			t.Error("the user does not wait on a failing substitute")
 		}
-		elapse(UserExpiry + lease)
+		synctest.Sleep(UserExpiry + lease)
 		if awaitsAfterFailure() {
 			t.Error("the user still waits after the expiry")
 		}
@@ -252,7 +253,7 @@ func TestConnectedUserAwaitsReturn(t *testing.T) {
 // TestLastServerOutranksNewHome: a node with other weights or servers leaves the user on the usual server.
 func TestLastServerOutranksNewHome(t *testing.T) {
 	afterSubstitute(t, func(t *testing.T, s *expirySite) {
-		elapse(UserExpiry)
+		synctest.Sleep(UserExpiry)
 		s.visit(0, "a")
 		s.decide(Weight+"pool/a", "1")
 		s.decide(Weight+"pool/b", "1000000")
@@ -270,18 +271,18 @@ func TestOldMoveSendsNobodyBackEarly(t *testing.T) {
 	onTwoServers(t, func(t *testing.T, n *network, nodes []*Director) {
 		s := &expirySite{network: n, nodes: nodes}
 		s.decide(Moved+expiringUser, "pool/a")
-		elapse(UserExpiry)
+		synctest.Sleep(UserExpiry)
 		s.visit(0, "a")
 		s.stop("a")
 		s.visit(1, "b")
 		s.heal()
-		elapse(lease)
+		synctest.Sleep(lease)
 		h := s.attempt(2, "b")
 		releaseOnDemand(t, h)
 		if mustLeave(h) {
 			t.Error("the user is sent back")
 		}
-		elapse(UserExpiry)
+		synctest.Sleep(UserExpiry)
 		s.visit(0, "a")
 	})
 }

@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"slices"
 	"testing"
+	"testing/synctest"
 	"time"
 
 	"github.com/starling-mail/starling/internal/frontend/ending"
@@ -53,17 +54,17 @@ func TestDrainWaitsForWrite(t *testing.T) {
 				writer := beginSession(d.mustHold(t, ada), ending.Writing)
 				beginSession(d.mustHold(t, stranger), 0)
 				d.Decide(t.Context(), State+"pool/a", Draining)
-				elapse(time.Second)
+				synctest.Sleep(time.Second)
 				if holdWithin(t, 3*movePause, nodes[1], stranger).Address() == "a" {
 					t.Error("another user has not moved")
 				}
 
-				elapse(time.Minute)
+				synctest.Sleep(time.Minute)
 				sessions := []*testSession{writer}
 				for _, node := range nodes {
 					sessions = append(sessions, beginSession(holdWithin(t, time.Second, node, companion), 0))
 				}
-				elapse(time.Minute)
+				synctest.Sleep(time.Minute)
 				for i, s := range sessions {
 					if s.Address() != "a" || s.Held() != nil || s.work.Ended() {
 						t.Errorf("by domain %t: session %d is on %s: %v, ended: %t", byDomain, i, s.Address(), s.Held(), s.work.Ended())
@@ -74,7 +75,7 @@ func TestDrainWaitsForWrite(t *testing.T) {
 				}
 
 				end(d, writer)
-				elapse(time.Second)
+				synctest.Sleep(time.Second)
 				if holdWithin(t, 3*movePause, nodes[2], ada).Address() == "a" || len(d.Health().Overdue) > 0 {
 					t.Errorf("by domain %t: the user has not moved after %s", byDomain, name)
 				}
@@ -106,7 +107,7 @@ func TestTimeForWrite(t *testing.T) {
 			tt.cause(n, d)
 			var heldAfter []time.Duration
 			for range 2 {
-				elapse(25 * time.Second)
+				synctest.Sleep(25 * time.Second)
 				if s.Held() == nil && !s.work.Ended() {
 					heldAfter = append(heldAfter, time.Since(began).Round(time.Second))
 				}
@@ -124,10 +125,10 @@ func TestReadmittedOnAnotherNode(t *testing.T) {
 		nodes := n.startAll("n1", "n2")
 		writer := beginSession(nodes[0].mustHold(t, "ada"), ending.Writing)
 		nodes[0].Decide(t.Context(), State+"pool/"+writer.Address(), Draining)
-		elapse(time.Minute)
+		synctest.Sleep(time.Minute)
 		readmitted := beginSession(nodes[1].mustHold(t, "ada"), ending.Uncommitted)
 		writer.work.Set(0)
-		elapse(ending.MinTime + time.Second)
+		synctest.Sleep(ending.MinTime + time.Second)
 		if !readmitted.work.Ended() {
 			t.Error("the session goes on")
 		}
@@ -145,7 +146,7 @@ func TestDomainLeavesByOnePlan(t *testing.T) {
 		<-ada.Leave()
 		plan := ada.Notice().Plan()
 		d.Decide(t.Context(), Weight+"pool/b", "2")
-		elapse(time.Second)
+		synctest.Sleep(time.Second)
 		if ada.Notice().Plan() != plan || bob.Notice().Plan() != plan {
 			t.Error("a user has another plan than the domain")
 		}
@@ -160,14 +161,14 @@ func TestWriteOnUnknownServer(t *testing.T) {
 		nodes[0].Decide(t.Context(), Weight+"pool/a", "1000000")
 		writer := beginSession(nodes[0].mustHold(t, "ada"), ending.Writing)
 		nodes[0].Decide(t.Context(), State+"pool/a", Draining)
-		elapse(time.Minute)
+		synctest.Sleep(time.Minute)
 		ctx, cancel := context.WithTimeout(t.Context(), time.Second)
 		defer cancel()
 		if _, err := nodes[1].Hold(ctx, "pool", "ada"); !errors.Is(err, errWaiting) {
 			t.Errorf("during the write: got %v, want %v", err, errWaiting)
 		}
 		writer.work.Set(0)
-		elapse(time.Second)
+		synctest.Sleep(time.Second)
 		if got := holdWithin(t, 3*movePause, nodes[1], "ada").Address(); got != "b" {
 			t.Errorf("after the write: got the server %s, want b", got)
 		}

@@ -3,6 +3,7 @@ package director
 import (
 	"errors"
 	"testing"
+	"testing/synctest"
 	"time"
 
 	"github.com/starling-mail/starling/internal/proxy/health"
@@ -12,7 +13,7 @@ import (
 func TestUserExpiry(t *testing.T) {
 	afterSubstitute(t, func(t *testing.T, s *expirySite) {
 		for node, d := range s.nodes {
-			elapse(UserExpiry - time.Second)
+			synctest.Sleep(UserExpiry - time.Second)
 			s.expectMap(node, "b", true)
 			began := time.Now()
 			s.visit(node, "b")
@@ -26,11 +27,11 @@ func TestUserExpiry(t *testing.T) {
 		if other := s.nodes[0].mustHold(t, "eve@example.net"); other.Address() != "a" {
 			t.Errorf("a user who has never left gets %s", other.Address())
 		}
-		elapse(UserExpiry)
+		synctest.Sleep(UserExpiry)
 		s.expectMap(0, "a", false)
 		s.visit(0, "a")
 		s.expectMap(1, "a", false)
-		elapse(2 * UserExpiry)
+		synctest.Sleep(2 * UserExpiry)
 		for _, d := range s.nodes {
 			d.voting.Lock()
 			if size := d.voter.histories.Size(); size > 0 {
@@ -46,15 +47,15 @@ func TestExpiryBeginsAfterLastConnection(t *testing.T) {
 		long := s.attempt(1, "b")
 		long.Served()
 		s.visit(2, "b")
-		elapse(2 * UserExpiry)
+		synctest.Sleep(2 * UserExpiry)
 		long.Release()
-		elapse(UserExpiry - time.Second)
+		synctest.Sleep(UserExpiry - time.Second)
 
 		// A poll without a client reports its success when it has ended.
 		poll := s.attempt(0, "b")
 		poll.Release()
 		poll.Served()
-		elapse(UserExpiry - time.Second)
+		synctest.Sleep(UserExpiry - time.Second)
 		s.expectMap(2, "b", true)
 	})
 }
@@ -63,12 +64,12 @@ func TestExpiryBeginsAfterLastConnection(t *testing.T) {
 func TestFailedAttemptsDoNotPostponeExpiry(t *testing.T) {
 	afterSubstitute(t, func(t *testing.T, s *expirySite) {
 		for node := range s.nodes {
-			elapse(UserExpiry/3 - time.Second)
+			synctest.Sleep(UserExpiry/3 - time.Second)
 			h := s.attempt(node, "b")
 			h.Connected(health.LMTP)
 			h.Release()
 		}
-		elapse(3 * time.Second)
+		synctest.Sleep(3 * time.Second)
 		s.visit(0, "a")
 	})
 }
@@ -88,14 +89,14 @@ func TestEarlyExpiry(t *testing.T) {
 		},
 		"unreachable": func(s *expirySite) {
 			s.separate("n2", "b")
-			elapse(2 * isolatedAfter)
+			synctest.Sleep(2 * isolatedAfter)
 		},
 		"full": func(s *expirySite) {
 			b := s.nodes[1].healthOf("b")
 			b.NewSession().LoggedIn("bob")
 			b.Connected(health.IMAP, resultBusy)
 			b.Connected(health.IMAP, resultBusy)
-			elapse(time.Millisecond)
+			synctest.Sleep(time.Millisecond)
 		},
 		"failing on another node": func(s *expirySite) { s.nodes[2].failFor(health.LMTP, "b") },
 		"a login fails": func(s *expirySite) {
@@ -123,7 +124,7 @@ func TestEarlyExpiry(t *testing.T) {
 		t.Run(name, func(t *testing.T) {
 			afterSubstitute(t, func(t *testing.T, s *expirySite) {
 				event(s)
-				elapse(10 * time.Millisecond)
+				synctest.Sleep(10 * time.Millisecond)
 				s.expectMap(1, "a", false)
 				s.visit(1, "a")
 				s.visit(0, "a")
@@ -142,7 +143,7 @@ func TestNoEarlyExpiry(t *testing.T) {
 		"all servers fail": func(s *expirySite) {
 			s.nodes[1].condemn("a")
 			s.nodes[1].condemn("b")
-			elapse(time.Second)
+			synctest.Sleep(time.Second)
 		},
 	} {
 		t.Run(name, func(t *testing.T) {
@@ -158,7 +159,7 @@ func TestNoEarlyExpiry(t *testing.T) {
 // survives the loss of another voter.
 func TestOutdatedSubstitute(t *testing.T) {
 	afterSubstitute(t, func(t *testing.T, s *expirySite) {
-		elapse(movePause)
+		synctest.Sleep(movePause)
 		for _, d := range s.nodes[:2] {
 			d.voting.Lock()
 			for user := range d.voter.histories.All() {
@@ -170,9 +171,9 @@ func TestOutdatedSubstitute(t *testing.T) {
 			t.Errorf("the map names %s (used: %t)", got, used)
 		}
 		h := s.attempt(0, "a")
-		elapse(lease)
+		synctest.Sleep(lease)
 		s.kill("n2")
-		elapse(2 * lease)
+		synctest.Sleep(2 * lease)
 		if err := h.Held(); err != nil {
 			t.Error(err)
 		}

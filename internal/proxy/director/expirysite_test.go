@@ -3,6 +3,7 @@ package director
 import (
 	"fmt"
 	"testing"
+	"testing/synctest"
 	"time"
 
 	"github.com/starling-mail/starling/internal/proxy/health"
@@ -41,7 +42,7 @@ func (s *expirySite) decide(key, value string) {
 	if _, err := s.nodes[0].Decide(s.t.Context(), key, value); err != nil {
 		s.t.Fatal(err)
 	}
-	elapse(10 * time.Millisecond)
+	synctest.Sleep(10 * time.Millisecond)
 }
 
 // attempt holds the user on a node, and expects a server.
@@ -61,7 +62,7 @@ func (s *expirySite) visit(node int, want string) {
 	h.Connected(health.LMTP)
 	h.Served()
 	h.Release()
-	elapse(10 * time.Millisecond)
+	synctest.Sleep(10 * time.Millisecond)
 }
 
 func (s *expirySite) expectMap(node int, want string, wantUsed bool) {
@@ -77,13 +78,13 @@ func (s *expirySite) expectMap(node int, want string, wantUsed bool) {
 // afterFailover runs a test when the user has been served on a, has failed over to b, and a works again.
 func afterFailover(t *testing.T, test func(*testing.T, *expirySite, time.Time)) {
 	afterSubstitute(t, func(t *testing.T, s *expirySite) {
-		elapse(UserExpiry)
+		synctest.Sleep(UserExpiry)
 		s.visit(0, "a")
 		left := time.Now()
 		s.stop("a")
 		s.visit(1, "b")
 		s.heal()
-		elapse(lease)
+		synctest.Sleep(lease)
 		test(t, s, left)
 	})
 }
@@ -91,7 +92,7 @@ func afterFailover(t *testing.T, test func(*testing.T, *expirySite, time.Time)) 
 // stop makes a server unreachable for all nodes.
 func (s *expirySite) stop(server string) {
 	s.separate(server, "n1", "n2", "n3")
-	elapse(2 * isolatedAfter)
+	synctest.Sleep(2 * isolatedAfter)
 }
 
 func (s *expirySite) expectWait(node int) {

@@ -6,6 +6,7 @@ import (
 	"math/rand/v2"
 	"slices"
 	"testing"
+	"testing/synctest"
 	"time"
 
 	"github.com/starling-mail/starling/e2e/testhost"
@@ -74,11 +75,11 @@ func exchangeEvidence(nodes []*Director) {
 // wait lets a second pass, in which the nodes exchange their evidence. Then it checks the rules.
 func (s *failoverSim) wait() {
 	exchangeEvidence(s.nodes)
-	elapse(time.Second)
+	synctest.Sleep(time.Second)
 	for _, u := range s.users {
 		if mustLeave(u.hold) {
 			s.checkMove(u)
-			elapse(100 * time.Millisecond) // the client reconnects
+			synctest.Sleep(100 * time.Millisecond) // the client reconnects
 			*u = failoverUser{name: u.name, hold: connect(s.t, s.anyNode(), u.name), inVain: true}
 		}
 	}
@@ -192,7 +193,7 @@ func TestFailoverOfChosenServer(t *testing.T) {
 		move()
 		d.failFor(health.LMTP, "a")
 		ada := connect(t, d, "ada")
-		elapse(time.Minute)
+		synctest.Sleep(time.Minute)
 		if ada.Address() == "a" || mustLeave(ada) {
 			t.Errorf("ada is on %s, and must leave: %t", ada.Address(), mustLeave(ada))
 		}
@@ -209,7 +210,7 @@ func TestReturnToChosenServer(t *testing.T) {
 		d.Decide(t.Context(), Moved+"ada", "pool/a")
 		d.failFor(health.LMTP, "a")
 		ada := connect(t, d, "ada")
-		elapse(returnAfter + time.Minute)
+		synctest.Sleep(returnAfter + time.Minute)
 		if !mustLeave(ada) {
 			t.Errorf("ada stays on %s", ada.Address())
 		}
@@ -225,13 +226,13 @@ func TestFailoverOfDomain(t *testing.T) {
 		bob := connect(t, d, "bob@example.org")
 		d.failFor(health.LMTP, bob.Address())
 		d.healthOf(bob.Address()).Served(health.LMTP, "ada@example.org", resultFailed)
-		elapse(time.Second)
+		synctest.Sleep(time.Second)
 		if mustLeave(bob) {
 			t.Error("the domain moves without proof")
 		}
 		other := slices.IndexFunc(testServers, func(address string) bool { return address != bob.Address() })
 		d.healthOf(testServers[other]).Served(health.LMTP, "eve@example.net", resultOK)
-		elapse(time.Second)
+		synctest.Sleep(time.Second)
 		if !mustLeave(bob) {
 			t.Error("the domain stays")
 		}
@@ -246,7 +247,7 @@ func TestFailoverOfWholeDomain(t *testing.T) {
 		ada := connect(t, d, "ada@example.org")
 		d.condemn(ada.Address())
 		d.healthOf(ada.Address()).Served(health.LMTP, "ada@example.org", resultFailed)
-		elapse(time.Second)
+		synctest.Sleep(time.Second)
 		if !mustLeave(ada) {
 			t.Error("the domain stays")
 		}
@@ -261,7 +262,7 @@ func TestFailureDuringFailover(t *testing.T) {
 		d.condemn(old)
 		for range 2 {
 			d.healthOf(old).Served(health.LMTP, "ada", resultFailed)
-			elapse(time.Second)
+			synctest.Sleep(time.Second)
 		}
 		if failures := d.healthOf(old).OwnFailures(); len(failures) > 0 {
 			t.Errorf("the old server remembers %+v", failures)
@@ -277,11 +278,11 @@ func TestReturnAfterFailover(t *testing.T) {
 			old := connect(t, d, "ada").Address()
 			d.condemn(old)
 			d.healthOf(old).Performed(health.LMTP, health.Operation(health.LMTP), "ada", outcome)
-			elapse(30 * time.Second)
+			synctest.Sleep(30 * time.Second)
 			if d.LikelyServer("pool", "ada") == old {
 				t.Error("ada may return before her sessions have had the time to end")
 			}
-			elapse(time.Minute)
+			synctest.Sleep(time.Minute)
 			d.healthOf(old).Served(health.LMTP, "bob", resultOK)
 			if got := d.mustHold(t, "ada").Address(); got != old {
 				t.Errorf("outcome %d: ada gets %s, although %s works again", outcome, got, old)
@@ -302,7 +303,7 @@ func TestLateRequest(t *testing.T) {
 		"POP3 fails":    {func(d *Director) { d.failFor(health.POP3, "a") }, false},
 		"being retried": {func(d *Director) {
 			d.failFor(health.Commands, "a")
-			elapse(20 * time.Second)
+			synctest.Sleep(20 * time.Second)
 		}, true},
 		"recovered": {func(d *Director) {
 			d.failFor(health.Commands, "a")
@@ -318,11 +319,11 @@ func TestLateRequest(t *testing.T) {
 			ada.Connected(health.LMTP)
 			tt.before(nodes[1])
 			d.healthOf("a").Waiting(health.LMTP, "ada", false)
-			elapse(health.LateAfter + d.grace - time.Second)
+			synctest.Sleep(health.LateAfter + d.grace - time.Second)
 			if ada.work.Ended() || ada.Held() != nil {
 				t.Errorf("%s: the write is cut within the grace period", name)
 			}
-			elapse(3 * time.Second)
+			synctest.Sleep(3 * time.Second)
 			if ada.work.Ended() != tt.moves || mustLeave(bob) {
 				t.Errorf("%s: ada has left: %t, bob: %t", name, ada.work.Ended(), mustLeave(bob))
 			}
@@ -342,13 +343,13 @@ func TestFailoverAwaitsDelivery(t *testing.T) {
 		sent := time.Now()
 		time.AfterFunc(4*time.Minute, func() { ada.Close() })
 		d.healthOf("a").Waiting(health.LMTP, "ada", true)
-		elapse(2 * health.LateAfter)
+		synctest.Sleep(2 * health.LateAfter)
 		if mustLeave(ada.Hold) {
 			t.Fatal("a slow delivery begins a failover")
 		}
 
 		d.healthOf("a").Performed(health.Commands, "SELECT", "ada", health.Failed)
-		elapse(time.Second)
+		synctest.Sleep(time.Second)
 		next, err := nodes[1].Hold(t.Context(), "pool", "ada")
 		if err != nil {
 			t.Fatal(err)

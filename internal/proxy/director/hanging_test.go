@@ -4,6 +4,7 @@ import (
 	"context"
 	"slices"
 	"testing"
+	"testing/synctest"
 	"time"
 
 	"github.com/starling-mail/starling/internal/frontend/ending"
@@ -40,7 +41,7 @@ func timeOutCommand(s *health.Server, account string) {
 func (d *Director) failOnA() {
 	d.condemn("a")
 	d.healthOf("a").Served(health.LMTP, "ada", resultFailed)
-	elapse(time.Second)
+	synctest.Sleep(time.Second)
 }
 
 // TestNoFailoverToHangingServer: neither a connected user leaves, nor one who waits, nor a new one.
@@ -81,7 +82,7 @@ func TestNoFailoverToHangingServer(t *testing.T) {
 		}, false},
 		"two slow mailboxes beside other mail": {func(nodes []*Director) {
 			nodes[0].hang("b", "bob", "eve")
-			elapse(time.Second)
+			synctest.Sleep(time.Second)
 			nodes[2].healthOf("b").Served(health.LMTP, "cat", resultOK)
 		}, false},
 	} {
@@ -94,7 +95,7 @@ func TestNoFailoverToHangingServer(t *testing.T) {
 				tt.atTarget(nodes)
 				for range 15 {
 					exchangeEvidence(nodes)
-					elapse(time.Second)
+					synctest.Sleep(time.Second)
 				}
 				d.failOnA()
 				newcomer := d.LikelyServer("pool", "fay")
@@ -128,7 +129,7 @@ func TestLongHangEndsLate(t *testing.T) {
 		if !s.hangs {
 			t.Error("the server does not count as hanging while its processes resume")
 		}
-		elapse(resumeSpread)
+		synctest.Sleep(resumeSpread)
 		d.updateHang(s, false)
 		if s.hangs {
 			t.Error("the server still counts as hanging")
@@ -158,13 +159,13 @@ func TestFailoverAfterHang(t *testing.T) {
 			d := nodes[0]
 			ada := connect(t, d, "ada")
 			d.hang("b", "bob", "eve")
-			elapse(lasted)
+			synctest.Sleep(lasted)
 			d.healthOf("b").Served(health.LMTP, "bob", resultOK)
 			d.failOnA()
 			if mustLeave(ada) == waits {
 				t.Errorf("just after a hang of %v, ada leaves: %t", lasted, mustLeave(ada))
 			}
-			elapse(resumeSpread)
+			synctest.Sleep(resumeSpread)
 			d.failOnA()
 			if !mustLeave(ada) {
 				t.Errorf("after a hang of %v, ada stays", lasted)
@@ -180,7 +181,7 @@ func TestFailoverSkipsHangingServer(t *testing.T) {
 			d.Decide(t.Context(), State+"pool/c", "")
 			connect(t, d, "ada")
 			d.hang(hanging, "bob", "eve")
-			elapse(2 * health.LateAfter)
+			synctest.Sleep(2 * health.LateAfter)
 			d.failOnA()
 			if got := d.mustHold(t, "ada").Address(); got == "a" || got == hanging {
 				t.Errorf("%s hangs, and ada gets %s", hanging, got)
@@ -199,9 +200,9 @@ func TestOrdersAndCrashesMoveUsersToHangingServer(t *testing.T) {
 			d := nodes[0]
 			releaseOnDemand(t, d.mustHold(t, "ada"))
 			d.hang("b", "bob", "eve")
-			elapse(2 * health.LateAfter)
+			synctest.Sleep(2 * health.LateAfter)
 			event(n, d)
-			elapse(time.Minute)
+			synctest.Sleep(time.Minute)
 			if got := d.mustHold(t, "ada").Address(); got != "b" {
 				t.Errorf("%s: ada gets %s", name, got)
 			}
@@ -216,7 +217,7 @@ func TestHangingServerKeepsItsUsers(t *testing.T) {
 		ada := connect(t, d, "ada")
 		waiting := d.mustHold(t, "dan")
 		nodes[1].hang("a", "bob", "eve")
-		elapse(ending.MaxStoragePause)
+		synctest.Sleep(ending.MaxStoragePause)
 		d.failOnA()
 		if newcomer := d.LikelyServer("pool", "fay"); mustLeave(ada) || mustLeave(waiting) || newcomer != "a" {
 			t.Errorf("ada leaves: %t, a waiting login: %t; a new user gets %s", mustLeave(ada), mustLeave(waiting), newcomer)
@@ -259,14 +260,14 @@ func TestNoFailoverFromUnansweredWork(t *testing.T) {
 		"a command, then a login": {command, success(health.IMAP, ada), true},
 		"a mail, then down and up": {mail, func(_ *network, nodes []*Director) {
 			nodes[0].Decide(nodes[0].ctx, State+"pool/a", Down)
-			elapse(time.Second)
+			synctest.Sleep(time.Second)
 			nodes[0].Decide(nodes[0].ctx, State+"pool/a", "")
 		}, false},
 		"a mail, then a restart": {mail, func(n *network, _ []*Director) {
 			n.separate("n2", "a")
-			elapse(2 * isolatedAfter)
+			synctest.Sleep(2 * isolatedAfter)
 			n.heal()
-			elapse(lease)
+			synctest.Sleep(lease)
 		}, false},
 	} {
 		for _, byDomain := range []bool{false, true} {
@@ -276,13 +277,13 @@ func TestNoFailoverFromUnansweredWork(t *testing.T) {
 				}
 				h := nodes[1].mustHold(t, ada)
 				tt.work(nodes[1].healthOf("a"))
-				elapse(2 * time.Second)
+				synctest.Sleep(2 * time.Second)
 				h.Release()
-				elapse(2 * UserExpiry)
+				synctest.Sleep(2 * UserExpiry)
 				tt.later(n, nodes)
-				elapse(time.Second)
+				synctest.Sleep(time.Second)
 				exchangeEvidence(nodes)
-				elapse(time.Second)
+				synctest.Sleep(time.Second)
 
 				d := nodes[0]
 				holds := map[string]*Hold{ada: connect(t, d, ada), bob: connect(t, d, bob), eve: connect(t, d, eve)}
@@ -290,7 +291,7 @@ func TestNoFailoverFromUnansweredWork(t *testing.T) {
 				for user := range holds {
 					d.healthOf("a").Served(health.LMTP, user, resultFailed)
 				}
-				elapse(time.Second)
+				synctest.Sleep(time.Second)
 				for user, stays := range map[string]bool{ada: tt.stays, bob: tt.stays && byDomain, eve: false} {
 					next := d.mustHold(t, user).Address()
 					if mustLeave(holds[user]) == stays || (next == "a") != stays {
@@ -340,7 +341,7 @@ func TestReportedHang(t *testing.T) {
 		"waiting":                 {2 * time.Minute, false, func(*health.Server) {}, true},
 		"waiting beside commands": {2 * time.Minute, false, func(a *health.Server) { a.Served(health.Commands, "cat", resultOK) }, false},
 		"timed out":               {2 * time.Minute, true, func(*health.Server) {}, true},
-		"timed out long ago":      {2 * time.Minute, true, func(*health.Server) { elapse(2 * time.Hour) }, true},
+		"timed out long ago":      {2 * time.Minute, true, func(*health.Server) { synctest.Sleep(2 * time.Hour) }, true},
 		"timed out, then a mail":  {2 * time.Minute, true, func(a *health.Server) { a.Served(health.LMTP, "cat", resultOK) }, false},
 	} {
 		onTwoServers(t, func(t *testing.T, _ *network, nodes []*Director) {
@@ -349,15 +350,15 @@ func TestReportedHang(t *testing.T) {
 			for _, account := range []string{"bob", "eve"} {
 				timeouts = append(timeouts, a.SentMail(account))
 			}
-			elapse(tt.lasts)
+			synctest.Sleep(tt.lasts)
 			for _, timeOut := range timeouts {
 				if tt.timeOut {
 					timeOut(true)
 				}
 			}
-			elapse(time.Minute)
+			synctest.Sleep(time.Minute)
 			tt.later(a)
-			elapse(time.Second)
+			synctest.Sleep(time.Second)
 			if got := nodes[0].Health().Servers["pool/a"].HangsFor; (got >= 2*time.Minute) != tt.reported {
 				t.Errorf("%s: operators see a hang of %v", name, got)
 			}
@@ -372,7 +373,7 @@ func TestDrainLeavesUnansweredUsers(t *testing.T) {
 		"down":          func(d *Director) { d.Decide(d.ctx, State+"pool/a", Down) },
 		"down and up": func(d *Director) {
 			d.Decide(d.ctx, State+"pool/a", Down)
-			elapse(assessEvery / 10)
+			synctest.Sleep(assessEvery / 10)
 			d.Decide(d.ctx, State+"pool/a", Draining)
 		},
 		"move":    func(d *Director) { d.Decide(d.ctx, Moved+"pool/ada", "pool/b") },
@@ -382,18 +383,18 @@ func TestDrainLeavesUnansweredUsers(t *testing.T) {
 			d := nodes[0]
 			ada, bob := connect(t, d, "ada"), connect(t, d, "bob")
 			nodes[1].healthOf("a").SentMail("ada")(true)
-			elapse(time.Second)
+			synctest.Sleep(time.Second)
 			d.Decide(t.Context(), State+"pool/a", Draining)
-			elapse(time.Minute)
+			synctest.Sleep(time.Minute)
 			if next := nodes[2].LikelyServer("pool", "ada"); mustLeave(ada) || !mustLeave(bob) || next != "a" {
 				t.Errorf("ada leaves: %t, and would get %s; bob leaves: %t", mustLeave(ada), next, mustLeave(bob))
 			}
 			end(nodes[2])
-			elapse(time.Second)
+			synctest.Sleep(time.Second)
 			exchangeEvidence(nodes)
-			elapse(2 * time.Second)
+			synctest.Sleep(2 * time.Second)
 			if name == "an hour" {
-				elapse(time.Hour)
+				synctest.Sleep(time.Hour)
 			}
 			if !mustLeave(ada) {
 				t.Errorf("after %s, ada stays", name)
@@ -409,10 +410,10 @@ func TestNoFailoverToEqualServer(t *testing.T) {
 		ada := connect(t, d, "ada")
 		d.healthOf("b").Served(health.LMTP, "eve", resultOK)
 		d.condemn("b")
-		elapse(time.Second)
+		synctest.Sleep(time.Second)
 		d.condemn("a")
 		d.healthOf("a").Served(health.LMTP, "ada", resultFailed)
-		elapse(time.Second)
+		synctest.Sleep(time.Second)
 		if mustLeave(ada) {
 			t.Error("the user must leave")
 		}
@@ -428,7 +429,7 @@ func TestUnansweredCountsUsers(t *testing.T) {
 			}
 			nodes[1].hang("a", "ada@example.org", "bob@example.org")
 			nodes[2].hang("a", "ada@example.org")
-			elapse(2 * health.LateAfter)
+			synctest.Sleep(2 * health.LateAfter)
 			d := nodes[0]
 			if users, hangs := d.Unanswered("pool/a"); users != 2 || !hangs {
 				t.Errorf("by domain %t: %d users, hangs: %t", byDomain, users, hangs)
@@ -479,7 +480,7 @@ func TestSilentIMAPBesideUnansweredWork(t *testing.T) {
 				s.Pools[0].HasLMTP = tt.hasLMTP
 				s.Pools[0].Probe = probe
 			})
-			elapse(time.Minute)
+			synctest.Sleep(time.Minute)
 			users, _ := d.Unanswered("pool/a")
 			if next := d.LikelyServer("pool", "ada"); (next == "a") != tt.stays || (users == 1) != tt.stays {
 				t.Errorf("%s: ada gets %s, and %d users wait", name, next, users)

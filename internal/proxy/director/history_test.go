@@ -2,6 +2,7 @@ package director
 
 import (
 	"testing"
+	"testing/synctest"
 	"time"
 )
 
@@ -16,7 +17,7 @@ func TestHistoryOutlastsNode(t *testing.T) {
 		s.attempt(3, "b").Served()
 		s.decide(State+"pool/a", "")
 		s.kill("n4")
-		elapse(2 * lease)
+		synctest.Sleep(2 * lease)
 		s.visit(0, "b")
 	})
 }

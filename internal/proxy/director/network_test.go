@@ -252,9 +252,3 @@ func (p peers) deliver(d *Director, b []byte) ([]byte, error) {
 	}
 	return r.bytes(), nil
 }
-
-// elapse lets fake time pass, and waits for its effects.
-func elapse(d time.Duration) {
-	time.Sleep(d)
-	synctest.Wait()
-}

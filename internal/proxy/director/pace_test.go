@@ -57,8 +57,7 @@ func TestUnfinishedMovesHoldUpDrain(t *testing.T) {
 				decide(d, State+"pool/a", Draining)
 				time.Sleep(time.Second)
 				tt.event(n, h, finish)
-				time.Sleep(2 * time.Second)
-				synctest.Wait()
+				synctest.Sleep(2 * time.Second)
 				if leaves := h.Notice().Plan() != nil; leaves != tt.leaves {
 					t.Errorf("the user leaves: %t, want %t", leaves, tt.leaves)
 				}

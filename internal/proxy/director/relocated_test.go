@@ -2,6 +2,7 @@ package director
 
 import (
 	"testing"
+	"testing/synctest"
 	"time"
 
 	"github.com/starling-mail/starling/internal/frontend/ending"
@@ -31,7 +32,7 @@ func TestRelocated(t *testing.T) {
 		"lost quorum": {func(n *network, _ *Director) { n.separate("n1", "n2", "n3") }, false},
 		"lost quorum during a drain": {func(n *network, d *Director) {
 			drain(n, d)
-			elapse(time.Second)
+			synctest.Sleep(time.Second)
 			n.separate("n1", "n2", "n3")
 		}, false},
 	} {
@@ -45,7 +46,7 @@ func TestRelocated(t *testing.T) {
 				writer := beginSession(d.mustHold(t, ada), ending.Writing)
 				defer writer.Close()
 				tt.change(n, d)
-				elapse(2 * lease)
+				synctest.Sleep(2 * lease)
 				if writer.Relocated() != tt.relocated {
 					t.Errorf("%s, by domain %t: want %t", name, byDomain, tt.relocated)
 				}

@@ -6,6 +6,7 @@ import (
 	"math/rand/v2"
 	"slices"
 	"testing"
+	"testing/synctest"
 	"time"
 
 	"github.com/starling-mail/starling/e2e/testhost"
@@ -56,7 +57,7 @@ func (s *simulation) outages() {
 		s.startClients(name)
 	}
 	for range 20 {
-		elapse(time.Duration(r.IntN(25_000)) * time.Millisecond)
+		synctest.Sleep(time.Duration(r.IntN(25_000)) * time.Millisecond)
 		s.outageStep(r)
 		if s.seed%4 == 3 && r.IntN(10) == 0 {
 			s.excusedStep(r)
@@ -72,7 +73,7 @@ func (s *simulation) outages() {
 			s.node(name).Decide(s.t.Context(), Weight+"pool/"+server, "")
 		}
 	}
-	elapse(lease) // for the probes
+	synctest.Sleep(lease) // for the probes
 	s.outlastAbandonedMail()
 	s.expectAllServed()
 }
@@ -116,7 +117,7 @@ func (s *simulation) excusedStep(r *rand.Rand) {
 		s.node(name).Decide(s.t.Context(), Moved+fmt.Sprintf("user%d@example.org", r.IntN(simUsers)), "pool/"+server)
 	case 1:
 		s.node(name).Decide(s.t.Context(), State+"pool/"+server, []string{Down, Draining}[r.IntN(2)])
-		elapse(lease)
+		synctest.Sleep(lease)
 		s.node(name).Decide(s.t.Context(), State+"pool/"+server, "")
 	case 2:
 		for _, voter := range simNodes[:2] {

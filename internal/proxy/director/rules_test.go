@@ -258,8 +258,7 @@ func TestHangingCommand(t *testing.T) {
 		d.Decide(t.Context(), State+"pool/"+h.Address(), Down)
 		<-h.Leave()
 		allHeld(t, "while the command ends", []*Hold{h})
-		time.Sleep(leaveWithin)
-		synctest.Wait()
+		synctest.Sleep(leaveWithin)
 		if err := h.Held(); err != errMoved {
 			t.Error(err)
 		}

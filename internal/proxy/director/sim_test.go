@@ -347,7 +347,7 @@ func (s *simulation) outlastAbandonedMail() {
 		s.stopClients[name]()
 		s.configure(name, func(c *Settings) { c.Lease = 30 * lease })
 	}
-	elapse(time.Hour + time.Minute)
+	synctest.Sleep(time.Hour + time.Minute)
 	if s.hasUnansweredWork() {
 		s.t.Error("a user is still held by unanswered work")
 	}

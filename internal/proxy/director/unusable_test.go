@@ -5,6 +5,7 @@ import (
 	"errors"
 	"slices"
 	"testing"
+	"testing/synctest"
 	"time"
 
 	"github.com/starling-mail/starling/internal/proxy/health"
@@ -29,7 +30,7 @@ func TestUntrustedCertificate(t *testing.T) {
 				})
 				d.healthOf("a").Connected(service, untrusted)
 				d.Check(t.Context(), ada, service)
-				elapse(time.Minute)
+				synctest.Sleep(time.Minute)
 				onlyOne := len(servers) == 1
 				if mustLeave(ada) != onlyOne || mustLeave(bob) {
 					t.Errorf("%s of %v: ada leaves: %t, bob: %t", service, servers, mustLeave(ada), mustLeave(bob))

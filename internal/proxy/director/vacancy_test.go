@@ -3,6 +3,7 @@ package director
 import (
 	"context"
 	"testing"
+	"testing/synctest"
 	"time"
 
 	"github.com/starling-mail/starling/internal/proxy/health"
@@ -33,7 +34,7 @@ func TestDrainWait(t *testing.T) {
 		"a restart": {func(s *expirySite) {
 			s.stop("a")
 			s.heal()
-			elapse(lease)
+			synctest.Sleep(lease)
 		}, true},
 		"a corrected weight": {func(s *expirySite) {
 			s.decide(Weight+"pool/a", "0")
@@ -55,7 +56,7 @@ func TestDrainWait(t *testing.T) {
 			s.visit(0, "b")
 		}, false},
 		"a drain without recent users": {func(s *expirySite) {
-			elapse(UserExpiry)
+			synctest.Sleep(UserExpiry)
 			s.drainBriefly()
 		}, false},
 		"the other server is still drained": {func(s *expirySite) { s.decide(State+"pool/a", Draining) }, false},
@@ -71,7 +72,7 @@ func TestDrainWait(t *testing.T) {
 		afterVisit(t, func(t *testing.T, s *expirySite) {
 			ends := time.Now().Add(UserExpiry)
 			tt.event(s)
-			elapse(100 * time.Millisecond)
+			synctest.Sleep(100 * time.Millisecond)
 			d := s.nodes[1]
 			wait, vacated := d.DrainWait("pool/b")
 			if (wait > 0) != tt.waits || (vacated == "pool/a") != tt.waits {
@@ -96,12 +97,12 @@ func TestInterruptedDrainWait(t *testing.T) {
 	} {
 		afterVisit(t, func(t *testing.T, s *expirySite) {
 			s.drainBriefly()
-			elapse(time.Second)
+			synctest.Sleep(time.Second)
 			ctx, cancel := context.WithCancel(t.Context())
 			defer cancel()
 			result := make(chan error)
 			go func() { result <- s.nodes[1].AwaitDrain(ctx, "pool/b") }()
-			elapse(time.Second)
+			synctest.Sleep(time.Second)
 			event(s, cancel)
 			began := time.Now()
 			if err := <-result; err == nil || time.Since(began) > 0 {

@@ -73,7 +73,7 @@ func TestSuspensionDuringWait(t *testing.T) {
 			LeaseFile: filepath.Join(n.folder, "n1"),
 		})
 		n.change(func() { n.nodes["n1"] = d })
-		elapse(2 * lease)
+		synctest.Sleep(2 * lease)
 		d.mustHold(t, "ada")
 		synctest.Wait()
 		ctx, cancel := context.WithCancel(t.Context())

@@ -2,6 +2,7 @@ package director
 
 import (
 	"testing"
+	"testing/synctest"
 	"time"
 
 	"github.com/starling-mail/starling/internal/proxy/health"
@@ -24,7 +25,7 @@ func TestWeightZero(t *testing.T) {
 		"down":    {func(_ *network, d *Director) { d.Decide(d.ctx, State+"pool/a", Down) }, true},
 		"unreachable": {func(n *network, d *Director) {
 			n.separate(d.self, "a")
-			elapse(time.Minute)
+			synctest.Sleep(time.Minute)
 		}, false},
 	} {
 		inBubble(t, 0, func(t *testing.T, n *network) {
@@ -32,7 +33,7 @@ func TestWeightZero(t *testing.T) {
 			d.Decide(t.Context(), Weight+"pool/b", "0")
 			d.Decide(t.Context(), Weight+"pool/c", "0")
 			tt.event(n, d)
-			elapse(time.Millisecond)
+			synctest.Sleep(time.Millisecond)
 			b, c := newUsersOn(t, d, "b"), newUsersOn(t, d, "c")
 			isShared := b+c == 30 && min(b, c) >= 10
 			if tt.share && !isShared || !tt.share && b+c > 0 {
@@ -49,7 +50,7 @@ func TestUsersOfWeightZero(t *testing.T) {
 		ada := connect(t, d, "ada")
 		d.Decide(t.Context(), Weight+"pool/a", "0")
 		d.Decide(t.Context(), Moved+"bob", "pool/a")
-		elapse(time.Second)
+		synctest.Sleep(time.Second)
 		for name, want := range map[string]string{"ada": "a", "bob": "a", "eve": "b"} {
 			if got := connect(t, nodes[1], name).Address(); got != want {
 				t.Errorf("%s gets %s", name, got)
@@ -59,7 +60,7 @@ func TestUsersOfWeightZero(t *testing.T) {
 		dan := connect(t, d, "dan")
 		d.condemn("b")
 		d.healthOf("b").Served(health.LMTP, "dan", resultFailed)
-		elapse(time.Second)
+		synctest.Sleep(time.Second)
 		if mustLeave(ada) || mustLeave(dan) {
 			t.Errorf("ada must leave: %t; dan: %t", mustLeave(ada), mustLeave(dan))
 		}
@@ -92,7 +93,7 @@ func TestIsLast(t *testing.T) {
 			d.Decide(t.Context(), Weight+"pool/b", tt.weightOfB)
 			d.Decide(t.Context(), Weight+"pool/c", "0")
 			n.separate("n1", tt.deadServer)
-			elapse(time.Minute)
+			synctest.Sleep(time.Minute)
 			if d.IsLast("pool/a") != tt.isLast {
 				t.Errorf("%s: got %t", name, !tt.isLast)
 			}

@@ -339,12 +339,6 @@ func TestHistoryOfAccountsEnds(t *testing.T) {
 	})
 }
 
-// elapse lets fake time pass, and waits for its effects.
-func elapse(d time.Duration) {
-	time.Sleep(d)
-	synctest.Wait()
-}
-
 // TestFrozenWithoutCommands: a server that does not greet is only full, unless something else is silent too.
 func TestFrozenWithoutCommands(t *testing.T) {
 	silent := Result{Outcome: Busy, Err: os.ErrDeadlineExceeded}
@@ -371,7 +365,7 @@ func TestFrozenWithoutCommands(t *testing.T) {
 			if test.hangs {
 				a.SetJudgedByLMTP(true)
 			}
-			elapse(frozenAfter + time.Second)
+			synctest.Sleep(frozenAfter + time.Second)
 			for range minAttempts {
 				a.Connected(IMAP, silent)
 			}

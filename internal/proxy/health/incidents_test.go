@@ -4,6 +4,7 @@ import (
 	"fmt"
 	"strings"
 	"testing"
+	"testing/synctest"
 	"time"
 )
 
@@ -20,7 +21,7 @@ func TestIncidents(t *testing.T) {
 		withPool(t, func(t *testing.T, a, b *Server) {
 			elsewhere := new(Monitor).Pin("pool", "a")
 			reportAll := func() {
-				elapse(time.Second)
+				synctest.Sleep(time.Second)
 				for i := range rule.minAccounts - 1 {
 					a.Report(kind, fmt.Sprint("user", i), failed.Err)
 				}
@@ -31,10 +32,10 @@ func TestIncidents(t *testing.T) {
 				}
 			}
 			reportAll()
-			elapse(forgetAfter - time.Second)
+			synctest.Sleep(forgetAfter - time.Second)
 			b.Performed(Commands, rule.endedBy, "bob", OK)
 			expectIncident(t, a, kind, true)
-			elapse(time.Second)
+			synctest.Sleep(time.Second)
 			expectIncident(t, a, kind, false)
 
 			reportAll()
@@ -48,7 +49,7 @@ func TestReplacedInboxes(t *testing.T) {
 	withPool(t, func(t *testing.T, a, b *Server) {
 		open := func(s *Server, validity uint32, want bool) {
 			t.Helper()
-			elapse(time.Second)
+			synctest.Sleep(time.Second)
 			for _, account := range []string{"ada", "bob", "cat"} {
 				s.OpenedInbox(account, validity)
 			}
@@ -83,7 +84,7 @@ func TestLowerValidity(t *testing.T) {
 				now := time.Now()
 				open := func(offset time.Duration, want bool) {
 					t.Helper()
-					elapse(time.Second)
+					synctest.Sleep(time.Second)
 					for _, account := range []string{"ada", "bob", "cat"} {
 						a.OpenedInbox(account, uint32(now.Add(offset).Unix()))
 					}
@@ -145,7 +146,7 @@ func playInboxSteps(t *testing.T, p, q *Server, steps string) {
 	accounts := []string{"ada", "bob", "cat"}
 	validity := uint32(time.Now().Unix())
 	for step := range strings.SplitSeq(steps, ", ") {
-		elapse(100 * time.Millisecond)
+		synctest.Sleep(100 * time.Millisecond)
 		node, other := p, q
 		if strings.HasPrefix(step, "q ") {
 			node, other = q, p

@@ -176,16 +176,11 @@ func CutMaster(name, separator string) (owner, suffix string) {
 // WithCase returns a normalised name with the letter case that it was written in before the @. If
 // the two names differ in more than that, it returns the normalised name.
 func WithCase(name, written string) string {
-	end := strings.LastIndexByte(name, '@')
-	if end < 0 {
-		end = len(name)
-	}
-	if i := strings.LastIndexByte(written, '@'); i >= 0 {
-		written = written[:i]
-	}
+	local, _, _ := strings.CutLast(name, "@")
+	written, _, _ = strings.CutLast(written, "@")
 	written = strings.Trim(written, " ") // keyboards of phones add one
-	if strings.EqualFold(written, name[:end]) {
-		return written + name[end:]
+	if strings.EqualFold(written, local) {
+		return written + name[len(local):]
 	}
 	return name
 }

@@ -6,6 +6,7 @@ import (
 	"io"
 	"strings"
 	"testing"
+	"testing/synctest"
 	"time"
 
 	"github.com/emersion/go-imap/v2"
@@ -166,7 +167,7 @@ func TestThrottled(t *testing.T) {
 			}
 			same(t, "events", s.published(), []string(nil))
 			st.set(func() { busy = false })
-			pass(10 * time.Minute) // the longest back-off
+			synctest.Sleep(10 * time.Minute) // the longest back-off
 			s.login()
 			same(t, "INBOX is the same", s.lookup("INBOX").ID == inbox, true)
 			same(t, "folders again", s.names(), before)

@@ -75,7 +75,7 @@ func TestEventsOfLastWrites(t *testing.T) {
 			source := &slowSource{recordingSource: recordingSource{mailbox: "Work"}}
 			s.boxes[work][0].source = source
 			leave := s.Watch(work)
-			pass(time.Second)
+			synctest.Sleep(time.Second)
 			before := source.ended.Load()
 			source.delay = c.delay
 			_, err := s.Move(s.Context(), work, other, uidRange(1, 1))
@@ -110,7 +110,7 @@ func TestLastResyncEnds(t *testing.T) {
 			source := &slowSource{recordingSource: recordingSource{mailbox: "Work"}}
 			b.source = source
 			leave := s.Watch(work)
-			pass(time.Second)
+			synctest.Sleep(time.Second)
 			source.delay = delay
 			_, err := s.Move(s.Context(), work, other, uidRange(1, 1))
 			s.must(err)
@@ -120,7 +120,7 @@ func TestLastResyncEnds(t *testing.T) {
 				t.Fatal("a planned end would not wait")
 			}
 
-			pass(time.Hour)
+			synctest.Sleep(time.Hour)
 			same(t, "still watched", b.currentWatcher() != nil, false)
 			for _, last := range awaited {
 				same(t, "ended", last.Work().Ended(), true)
@@ -137,7 +137,7 @@ func TestReaderLeavesAtOnce(t *testing.T) {
 		b := s.boxes[inbox][0]
 		b.source = &recordingSource{mailbox: "INBOX"}
 		leave := s.Watch(inbox)
-		pass(time.Minute)
+		synctest.Sleep(time.Minute)
 		same(t, "publishes", b.isPublisher.Load(), true)
 		leave()
 		same(t, "still watched", b.currentWatcher() != nil, false)

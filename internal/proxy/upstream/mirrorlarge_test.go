@@ -104,7 +104,7 @@ func TestLargeMailboxIsListedAgain(t *testing.T) {
 		},
 		"a keyword is not announced": func(s *oldServer) {
 			s.setFlags(30, mailbox.NewFlags(imap.FlagSeen, "unannounced"))
-			pass(mirror.MaxBaselineAge + time.Second)
+			synctest.Sleep(mirror.MaxBaselineAge + time.Second)
 		},
 	} {
 		t.Run(name, func(t *testing.T) {

@@ -4,6 +4,7 @@ import (
 	"fmt"
 	"strings"
 	"testing"
+	"testing/synctest"
 	"time"
 
 	"github.com/starling-mail/starling/internal/format/imapwire"
@@ -56,7 +57,7 @@ func TestRenamedElsewhere(t *testing.T) {
 						id := s.lookup("One").ID
 						st.set(func() { there = now })
 						notice(s, id)
-						pass(time.Second)
+						synctest.Sleep(time.Second)
 						same(t, "events", s.published(), []string{want[i]})
 						same(t, "same ID", s.lookup(now).ID == id, strings.HasPrefix(want[i], "renamed"))
 					})

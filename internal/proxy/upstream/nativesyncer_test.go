@@ -122,14 +122,14 @@ func TestReportsSaveCommands(t *testing.T) {
 					w.stop()
 					<-w.done
 				}()
-				pass(300 * time.Millisecond)
+				synctest.Sleep(300 * time.Millisecond)
 				h.take()
 				s.set(func() {
 					answer = c.examined
 					commands = nil
 				})
 				s.tell(strings.TrimSuffix(c.report, "\n"))
-				pass(200 * time.Millisecond)
+				synctest.Sleep(200 * time.Millisecond)
 				same(t, "changes", describeChanges(h), c.want)
 				s.set(func() { same(t, "commands", strings.Join(commands, " "), c.commands) })
 			})

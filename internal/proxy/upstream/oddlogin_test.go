@@ -173,8 +173,7 @@ func TestLoginAgain(t *testing.T) {
 		}
 		s.login()
 		s.EndLogin(s.accountID)
-		time.Sleep(time.Minute + time.Second)
-		synctest.Wait()
+		synctest.Sleep(time.Minute + time.Second)
 		if open, _ := st.count(); s.HasAccount(s.accountID) || open != 0 {
 			t.Errorf("%d connections are open after the last logout", open)
 		}

@@ -33,7 +33,7 @@ func TestFewPerAddress(t *testing.T) {
 			logins = append(logins, u)
 			s.use(u)
 			s.Cleanup(s.Watch(s.lookup("INBOX").ID))
-			pass(time.Second)
+			synctest.Sleep(time.Second)
 		}
 		for range 20 {
 			for _, u := range logins {
@@ -41,7 +41,7 @@ func TestFewPerAddress(t *testing.T) {
 				s.lookup("INBOX")
 				synctest.Wait() // a watcher that has lost its connection must not race with the next user
 			}
-			pass(time.Minute)
+			synctest.Sleep(time.Minute)
 		}
 		if open, _ := st.count(); open > allowed {
 			t.Errorf("%d connections", open)

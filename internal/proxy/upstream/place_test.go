@@ -45,7 +45,7 @@ func TestMovedUser(t *testing.T) {
 			t.Errorf("a login with a known password took %s", took)
 		}
 		f.at("ada", "two")
-		pass(time.Minute)
+		synctest.Sleep(time.Minute)
 		again, err := f.client("ada", "secret")
 		f.must(err)
 		same(t, "connections after the move", f.connections(), []string{"ada two"}) // bob's has been idle for too long
@@ -55,7 +55,7 @@ func TestMovedUser(t *testing.T) {
 		if took := time.Since(begun) - time.Minute; took > evictInterval {
 			t.Errorf("the move took %s", took)
 		}
-		pass(time.Second) // until the watcher has its connection
+		synctest.Sleep(time.Second) // until the watcher has its connection
 		f.at("ada", "one")
 		f.Relocate("ada")
 		_, err = f.client("ada", "secret")
@@ -63,7 +63,7 @@ func TestMovedUser(t *testing.T) {
 		same(t, "connections after a kick", f.connections(), []string{"ada one"})
 		f.at("ada", "two")
 		f.leave(u)
-		pass(time.Hour)
+		synctest.Sleep(time.Hour)
 		same(t, "connections at last", f.connections(), []string(nil))
 		same(t, "affinities", len(f.Store.serverList()[0].placed.affinities), 1)
 		servers := f.ServerStats() // of the last 10 minutes
@@ -101,7 +101,7 @@ func TestServerDown(t *testing.T) {
 		}
 		same(t, "the upstream is down", f.Stats()[0].Down, true)
 		f.servers["one:143"].down = false
-		pass(time.Minute)
+		synctest.Sleep(time.Minute)
 		_, err := f.client("ada", "secret")
 		f.must(err)
 	})
@@ -237,14 +237,14 @@ func TestLeaveAndLost(t *testing.T) {
 				t.Errorf("%s: a command in progress: %v", name, err)
 			}
 			for work.Err() == nil && time.Since(begun) <= limit {
-				pass(time.Millisecond)
+				synctest.Sleep(time.Millisecond)
 			}
 			if took := time.Since(begun); took > limit {
 				t.Errorf("%s: closed after %s", name, took)
 			}
 			same(t, "released before the end of the command", released, 1)
 			work.Release()
-			pass(evictInterval)
+			synctest.Sleep(evictInterval)
 			same(t, "released at last", released, 2)
 			_, err = f.client("ada", "secret")
 			f.must(err)
@@ -346,7 +346,7 @@ func TestManyMoves(t *testing.T) {
 			})
 		}
 		clients.Wait()
-		pass(time.Minute)
+		synctest.Sleep(time.Minute)
 		same(t, "connections", f.connections(), []string(nil))
 		same(t, "stays", len(f.Store.serverList()[0].placed.affinities), 0)
 		same(t, "released places", released.Load(), given.Load())

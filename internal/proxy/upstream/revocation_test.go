@@ -4,6 +4,7 @@ import (
 	"net/netip"
 	"strings"
 	"testing"
+	"testing/synctest"
 	"time"
 
 	"github.com/starling-mail/starling/internal/proxy/imapclient"
@@ -43,7 +44,7 @@ func TestTrustByAddress(t *testing.T) {
 		_, h := s.hold("192.0.2.7", imapclient.Password("ada", "secret"))
 		_, err := s.LogIn(s.Context(), s.LoginOf(netip.MustParseAddr("192.0.2.8"), "ada", "secret"))
 		same(t, "from another address", err, ErrCredentials)
-		pass(time.Second)
+		synctest.Sleep(time.Second)
 		same(t, "revoked", len(h.why), 0)
 	})
 }
@@ -62,7 +63,7 @@ func TestTokenBehindMaster(t *testing.T) {
 		st.checkable = true
 		credential, h := s.hold("192.0.2.7", imapclient.XOAuth2("ada", "token"))
 		st.set(func() { expired = true })
-		pass(time.Hour)
+		synctest.Sleep(time.Hour)
 		credential.Check(s.Context())
 		s.lookup("INBOX")
 		same(t, "revoked", len(h.why), 0)
@@ -100,7 +101,7 @@ func TestCredentialsShareNothing(t *testing.T) {
 		})
 		_, _ = find(phone) // it notices the end of its connection
 		<-ended.why
-		pass(time.Second)
+		synctest.Sleep(time.Second)
 		_, err = find(phone)
 		s.kind(err, mailbox.Unavailable)
 	})
@@ -110,7 +111,7 @@ func TestCredentialsShareNothing(t *testing.T) {
 func TestLoginRenewsConnections(t *testing.T) {
 	oddServer(t, "", nil, func(o *ServerOptions) { o.Trust = time.Second }, func(s *testStore, st *scriptedServer) {
 		s.login()
-		pass(time.Minute)
+		synctest.Sleep(time.Minute)
 		s.login()
 		open, _ := st.count()
 		same(t, "connections", open, 1)

@@ -3,6 +3,7 @@ package upstream
 import (
 	"strings"
 	"testing"
+	"testing/synctest"
 	"time"
 
 	"github.com/starling-mail/starling/internal/proxy/connpool"
@@ -73,14 +74,14 @@ func TestWaitingWithAnOldPassword(t *testing.T) {
 				s.credential.Hold(&client)
 				box := s.lookup("INBOX").ID
 				defer s.Watch(box)()
-				pass(time.Minute)
+				synctest.Sleep(time.Minute)
 				st.set(func() {
 					refuse = true
 					for _, nc := range st.conns {
 						nc.HangUp()
 					}
 				})
-				pass(10 * time.Minute)
+				synctest.Sleep(10 * time.Minute)
 				same(t, "the client must log in again", client.err != nil, c.ends)
 				if c.ends {
 					s.kind(client.err, mailbox.NoPerm)
@@ -92,7 +93,7 @@ func TestWaitingWithAnOldPassword(t *testing.T) {
 				if c.ends {
 					defer s.Watch(box)() // the client selects it again
 				}
-				pass(time.Minute)
+				synctest.Sleep(time.Minute)
 				same(t, "followed again", s.Stats()[0].Watching, 1)
 			})
 		})

@@ -186,12 +186,6 @@ func (s *scriptedServer) watchNamed(name string, f syncer) (*mailboxWatcher, *re
 	return w, n
 }
 
-// pass lets time pass, and waits for the resulting work.
-func pass(d time.Duration) {
-	time.Sleep(d)
-	synctest.Wait()
-}
-
 func same(t *testing.T, what string, got, want any) {
 	t.Helper()
 	if g, w := fmt.Sprint(got), fmt.Sprint(want); g != w {
@@ -212,7 +206,7 @@ func TestWatcherIdles(t *testing.T) {
 		same(t, "at first", n.take(), []string{"hint 100"})
 		same(t, "connections", s.dials, 1)
 		for i := range 3 {
-			pass(time.Second)
+			synctest.Sleep(time.Second)
 			f.change()
 			s.tell("* 5 EXISTS")
 			synctest.Wait()
@@ -221,7 +215,7 @@ func TestWatcherIdles(t *testing.T) {
 		s.tell("* OK still here")
 		synctest.Wait()
 		same(t, "IDLE", s.heard("IDLE"), 4)
-		pass(3*s.o.IdleTime + time.Minute)
+		synctest.Sleep(3*s.o.IdleTime + time.Minute)
 		same(t, "IDLE again", s.heard("IDLE"), 3)
 		same(t, "looked", f.count(&f.looked), 3)
 		w.stop()
@@ -247,7 +241,7 @@ func TestResyncsAreServedTogether(t *testing.T) {
 		s := newScriptedServer(t, nil)
 		f := &countingSyncer{server: 100, slow: time.Second}
 		w, n := s.watch(f)
-		pass(2 * time.Second)
+		synctest.Sleep(2 * time.Second)
 		n.take()
 		var all sync.WaitGroup
 		resync := func(at mailbox.ModSeq, change string) {
@@ -291,7 +285,7 @@ func TestWatcherComesBack(t *testing.T) {
 		s := newScriptedServer(t, nil)
 		f := &countingSyncer{server: 100}
 		w, n := s.watch(f)
-		pass(time.Second)
+		synctest.Sleep(time.Second)
 		s.set(func() {
 			s.down = true
 			for _, nc := range s.conns {
@@ -304,12 +298,12 @@ func TestWatcherComesBack(t *testing.T) {
 		if _, _, err := w.requestResync(t.Context(), nil); mailbox.KindOf(err) != mailbox.Unavailable {
 			t.Errorf("resync: %v", err)
 		}
-		pass(10 * time.Minute)
+		synctest.Sleep(10 * time.Minute)
 		if s.dials < 20 || s.dials > 200 {
 			t.Errorf("%d attempts in ten minutes", s.dials)
 		}
 		s.set(func() { s.down = false })
-		pass(2 * s.o.BackoffMax)
+		synctest.Sleep(2 * s.o.BackoffMax)
 		same(t, "published", n.take(), []string{"hint 100", "100-101"})
 		same(t, "able again", n.abilities[len(n.abilities)-1], true)
 		_, idle := s.count()
@@ -328,17 +322,17 @@ func TestWatchersLog(t *testing.T) {
 		for range many {
 			s.watch(&countingSyncer{server: 100})
 		}
-		pass(2 * time.Second)
+		synctest.Sleep(2 * time.Second)
 		s.set(func() {
 			s.down = true
 			for _, nc := range s.conns {
 				nc.HangUp()
 			}
 		})
-		pass(time.Minute)
+		synctest.Sleep(time.Minute)
 		same(t, "lines", log.count("mailbox cannot be followed"), 1)
 		s.set(func() { s.down = false })
-		pass(2 * s.o.BackoffMax)
+		synctest.Sleep(2 * s.o.BackoffMax)
 		_, idle := s.count()
 		same(t, "in IDLE", idle, many)
 		most := int(s.o.BackoffMax/time.Second) + 1

@@ -64,7 +64,7 @@ func TestWatcherFaults(t *testing.T) {
 				})
 				f := selects(&countingSyncer{server: 100}, "INBOX")
 				w, n := s.watch(f)
-				pass(10 * time.Minute)
+				synctest.Sleep(10 * time.Minute)
 				if n := f.count(&f.begins); n < 3 || n > 160 {
 					t.Errorf("%d attempts in ten minutes", n)
 				}
@@ -76,12 +76,12 @@ func TestWatcherFaults(t *testing.T) {
 				}
 				s.set(func() { ill = false })
 				f.change()
-				pass(2*s.o.BackoffMax + 2*time.Minute)
+				synctest.Sleep(2*s.o.BackoffMax + 2*time.Minute)
 				same(t, "able at last", n.abilities[len(n.abilities)-1], true)
 				if c, at, err := w.requestResync(t.Context(), nil); c != nil || at.modseq != 101 || err != nil {
 					t.Errorf("resync: %v at %d, %v", c, at.modseq, err)
 				}
-				pass(scheduler.Settle)
+				synctest.Sleep(scheduler.Settle)
 				_, idle := s.count()
 				same(t, "in IDLE", idle, 1)
 			})
@@ -175,7 +175,7 @@ func TestWatcherStops(t *testing.T) {
 					}
 				})
 				w, n := s.watch(selects(&countingSyncer{server: 100}, "INBOX"))
-				pass(c.at)
+				synctest.Sleep(c.at)
 				looked := make(chan error, 1)
 				begun := time.Now()
 				go func() {
@@ -219,7 +219,7 @@ func TestLateDone(t *testing.T) {
 		})
 		f := &countingSyncer{server: 100}
 		w, n := s.watch(f)
-		pass(time.Second)
+		synctest.Sleep(time.Second)
 		n.take()
 		f.change()
 		ctx, cancel := context.WithTimeout(t.Context(), time.Second)
@@ -227,7 +227,7 @@ func TestLateDone(t *testing.T) {
 		if _, _, err := w.requestResync(ctx, nil); !errors.Is(err, context.DeadlineExceeded) {
 			t.Errorf("resync: %v", err)
 		}
-		pass(time.Minute)
+		synctest.Sleep(time.Minute)
 		same(t, "published", n.take(), []string{"100-101"})
 		same(t, "connections made", s.dials, 1)
 	})
@@ -251,7 +251,7 @@ func TestPolling(t *testing.T) {
 		})
 		f := &countingSyncer{server: 100}
 		_, n := s.watch(f)
-		pass(time.Hour)
+		synctest.Sleep(time.Hour)
 		same(t, "at first", n.take(), []string{"hint 100"})
 		if got := s.heard("NOOP"); got < 100 || got > 150 {
 			t.Errorf("asked %d times in an hour, want some 120", got)
@@ -260,11 +260,11 @@ func TestPolling(t *testing.T) {
 		s.set(func() { exists = "* 5 EXISTS\n" })
 		told := n.take()
 		for begun := time.Now(); len(told) == 0 && time.Since(begun) < 2*s.o.PollMax; told = n.take() {
-			pass(time.Second)
+			synctest.Sleep(time.Second)
 		}
 		same(t, "published", told, []string{"100-101"})
 		s.heard("")
-		pass(15 * time.Second)
+		synctest.Sleep(15 * time.Second)
 		if got := s.heard("NOOP"); got < 3 || got > 7 {
 			t.Errorf("asked %d times in 15 seconds after news, want some 4", got)
 		}
@@ -292,7 +292,7 @@ func TestIdleRefused(t *testing.T) {
 				})
 				f := &countingSyncer{server: 100}
 				w, _ := s.watch(f)
-				pass(time.Minute)
+				synctest.Sleep(time.Minute)
 				if n := s.heard("IDLE"); n < 1 || n > 31 {
 					t.Errorf("IDLE %d times in a minute", n)
 				}
@@ -325,7 +325,7 @@ func TestFailedResyncKeepsItsCallers(t *testing.T) {
 		s := newScriptedServer(t, nil)
 		f := &failingSyncer{countingSyncer: countingSyncer{server: 100}}
 		w, _ := s.watch(f)
-		pass(time.Second)
+		synctest.Sleep(time.Second)
 		f.change()
 		f.failNext.Store(true)
 		ctx, cancel := context.WithTimeout(t.Context(), confirmTimeout)

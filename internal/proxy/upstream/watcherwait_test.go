@@ -40,10 +40,10 @@ func TestTooManyWatchers(t *testing.T) {
 			}
 		})
 		first, _ := s.watch(&countingSyncer{server: 100})
-		pass(time.Second)
+		synctest.Sleep(time.Second)
 		f := selects(&countingSyncer{server: 100}, "Other")
 		w, n := s.watchNamed("Other", f)
-		pass(s.o.BackoffMax)
+		synctest.Sleep(s.o.BackoffMax)
 		same(t, "at first", n.take(), []string{"hint 100"})
 
 		f.change()
@@ -51,13 +51,13 @@ func TestTooManyWatchers(t *testing.T) {
 		same(t, "resync", []any{at.modseq, err}, []any{101, nil})
 		same(t, "published", n.take(), []string{"100-101"})
 		resyncs := f.count(&f.begins)
-		pass(3 * s.o.PollMax)
+		synctest.Sleep(3 * s.o.PollMax)
 		same(t, "resyncs without a change", f.count(&f.begins), resyncs)
 		f.change()
 		s.set(func() { messages++ })
-		pass(s.o.PollMax)
+		synctest.Sleep(s.o.PollMax)
 		same(t, "published in time", n.take(), []string{"101-102"})
-		pass(s.o.CompareInterval)
+		synctest.Sleep(s.o.CompareInterval)
 		same(t, "reported as failing", n.ables(), []bool(nil))
 		same(t, "lines", log.count("too few connections to the backend are allowed: some mailboxes are only polled"), 1)
 		open, idle := s.count()
@@ -65,11 +65,11 @@ func TestTooManyWatchers(t *testing.T) {
 		same(t, "open connections", open, 2)
 
 		first.stop()
-		pass(s.o.BackoffMax)
+		synctest.Sleep(s.o.BackoffMax)
 		_, idle = s.count()
 		same(t, "in IDLE", idle, 1)
 		s.heard("")
-		pass(2 * s.o.PollMax)
+		synctest.Sleep(2 * s.o.PollMax)
 		same(t, "polls", s.heard("STATUS Other (MESSAGES UIDNEXT UIDVALIDITY UNSEEN)"), 0)
 	})
 }
@@ -100,7 +100,7 @@ func TestMailboxWithoutWatcherConnection(t *testing.T) {
 		s.login()
 		inbox, other := s.lookup("INBOX").ID, s.lookup("Other").ID
 		defer s.Watch(inbox)()
-		pass(time.Second)
+		synctest.Sleep(time.Second)
 		defer s.Watch(other)()
 		sees := func(unseen uint32, of uint32) {
 			t.Helper()
@@ -109,7 +109,7 @@ func TestMailboxWithoutWatcherConnection(t *testing.T) {
 			same(t, "counts", []uint32{is.Counts.Unseen, is.Counts.Messages}, []uint32{unseen, of})
 		}
 		sees(1, 1)
-		pass(time.Second) // or the resync after the first poll may find the new flag before the client's does
+		synctest.Sleep(time.Second) // or the resync after the first poll may find the new flag before the client's does
 		done := s.flag(other, uidRange(1, 1), imap.StoreFlagsAdd, imap.FlagSeen)
 		sees(0, 1)
 		if c := done.Change; c == nil || len(c.Flags) != 1 {

@@ -4,6 +4,7 @@ import (
 	"slices"
 	"strings"
 	"testing"
+	"testing/synctest"
 	"time"
 
 	"github.com/emersion/go-imap/v2"
@@ -37,7 +38,7 @@ func TestWriteAndLeave(t *testing.T) {
 		"UID MOVE":    "* VANISHED 1\n",
 	})
 	distant := func(command string) string {
-		pass(2 * near)
+		synctest.Sleep(2 * near)
 		return answer(command)
 	}
 	for name, write := range writes {
@@ -51,20 +52,20 @@ func TestWriteAndLeave(t *testing.T) {
 					b.source = source
 					b.Line = line
 					leave := s.Watch(inbox)
-					pass(time.Second)
+					synctest.Sleep(time.Second)
 					before := source.checks()
 
 					s.must(write(s, inbox))
 					leave()
-					pass(time.Second)
+					synctest.Sleep(time.Second)
 					same(t, "a hint", b.lastHint.Load() != nil, true)
 					same(t, "checked", source.checks() > before, true)
 					same(t, "still watched", b.currentWatcher() != nil, false)
-					pass(time.Hour)
+					synctest.Sleep(time.Hour)
 					same(t, "the client is still logged in", s.account(s.accountID) != nil, true)
 
 					s.EndLogin(s.accountID)
-					pass(time.Hour)
+					synctest.Sleep(time.Hour)
 					open, _ := st.count()
 					same(t, "connections", open, 0)
 					same(t, "the account is kept", s.account(s.accountID) != nil, false)

@@ -5,6 +5,7 @@ import (
 	"slices"
 	"strings"
 	"testing"
+	"testing/synctest"
 	"time"
 
 	"github.com/emersion/go-imap/v2"
@@ -57,7 +58,7 @@ func playScripts(t *testing.T, scripts map[string]writeScript) {
 				inbox, other := s.lookup("INBOX").ID, s.lookup("Other").ID
 				st.came()
 				result, err := script.write(s, inbox, other)
-				pass(time.Second)
+				synctest.Sleep(time.Second)
 				var verbs []string
 				for _, command := range st.came() {
 					if verb := verbOf(command); verb != "EXAMINE" { // an unused connection becomes read-only
@@ -312,7 +313,7 @@ func TestStoreAtDistantServer(t *testing.T) {
 	for _, refusedAt := range []int{0, 2} {
 		stores := 0
 		reply := func(command string) string {
-			pass(2 * near)
+			synctest.Sleep(2 * near)
 			if verbOf(command) != "STORE" {
 				return ""
 			}

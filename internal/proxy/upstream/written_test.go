@@ -7,6 +7,7 @@ import (
 	"strings"
 	"sync"
 	"testing"
+	"testing/synctest"
 	"time"
 
 	"github.com/emersion/go-imap/v2"
@@ -57,7 +58,7 @@ func (s *testStore) record(name string) (*recordingSource, mailbox.ID) {
 	s.must(err)
 	b.source = c
 	s.Cleanup(s.Watch(id))
-	pass(time.Second)
+	synctest.Sleep(time.Second)
 	c.written = nil
 	return c, id
 }
@@ -85,24 +86,24 @@ func TestWatcherIsToldOfWrites(t *testing.T) {
 		other, there := s.record("Other")
 		s.flag(inbox, uidRange(2, 4), imap.StoreFlagsAdd, imap.FlagSeen)
 		s.add(there, "Subject: x\r\n\r\n")
-		pass(time.Second) // the watcher resyncs after the command has ended
+		synctest.Sleep(time.Second) // the watcher resyncs after the command has ended
 		_, err := s.Copy(s.Context(), inbox, there, uidRange(3, 4))
 		s.must(err)
-		pass(time.Second)
+		synctest.Sleep(time.Second)
 		_, err = s.Move(s.Context(), inbox, there, uidRange(5, 5))
 		s.must(err)
-		pass(time.Second)
+		synctest.Sleep(time.Second)
 		_, err = s.Copy(s.Context(), there, there, uidRange(3, 4))
 		s.must(err)
-		pass(time.Second)
+		synctest.Sleep(time.Second)
 		_, err = s.Expunge(s.Context(), inbox, uidRange(5, 8))
 		s.must(err)
 		s.must(s.Rename(s.Context(), s.accountID, "INBOX", "Old"))
-		pass(time.Second)
+		synctest.Sleep(time.Second)
 		hint := changeform.WriteHint(inbox, s.accountID, 0, nil)
 		hint.Added = imap.UIDSet{{Start: 8, Stop: 8}, {Start: 12, Stop: 13}}
 		s.tellSessions([]mailbox.Event{mailbox.ChangeEvent(hint)})
-		pass(time.Second)
+		synctest.Sleep(time.Second)
 		same(t, "written in INBOX", slices.Compact(in.written), []string{"2:4", "", "all", "8,12:13"})
 		same(t, "written in Other", other.written, []string{"30", "31:32", "33", "31:32"})
 	})
@@ -144,7 +145,7 @@ func TestLostAnswer(t *testing.T) {
 				other, there := s.record("Other")
 				err := write(s, inbox, there)
 				same(t, command+": unknown outcome", outcomeUnknown(err), lost)
-				pass(time.Second)
+				synctest.Sleep(time.Second)
 				transfers := command == "UID MOVE" || command == "UID COPY"
 				mayHaveEffect := lost || command == "UID MOVE"
 				same(t, command+": resync of INBOX", len(in.written) > 0, mayHaveEffect)

@@ -113,9 +113,8 @@ func (k *check) deliversWithoutDomain(offer func(recipient string) error) bool {
 	if !strings.EqualFold(k.serverName, "Dovecot") {
 		return false
 	}
-	name := k.opts.Login.Name
-	domain := name[strings.LastIndexByte(name, '@'):]
-	return offer("starling-check-no-such-user"+domain) == nil && isUnknownRecipient(offer(`""`+domain))
+	_, domain, _ := strings.CutLast(k.opts.Login.Name, "@")
+	return offer("starling-check-no-such-user@"+domain) == nil && isUnknownRecipient(offer(`""@`+domain))
 }
 
 // findsUserInAnyDomain reports whether a Dovecot knows its recipients by their local parts alone.
@@ -124,8 +123,7 @@ func (k *check) findsUserInAnyDomain(offer func(recipient string) error) bool {
 		return false
 	}
 	const domain = "@starling-check.invalid"
-	name := k.opts.Login.Name
-	local := name[:strings.LastIndexByte(name, '@')]
+	local, _, _ := strings.CutLast(k.opts.Login.Name, "@")
 	return offer(local+domain) == nil && isUnknownRecipient(offer("starling-check-no-such-user"+domain))
 }
 

@@ -93,8 +93,7 @@ func TestSharing(t *testing.T) {
 			if command != "" {
 				c.Send(command + "\r\n")
 			}
-			time.Sleep(50 * time.Millisecond) // long enough for the streams, too short for repairs
-			synctest.Wait()
+			synctest.Sleep(50 * time.Millisecond) // long enough for the streams, too short for repairs
 			got := c.Received()
 			for _, line := range want {
 				if !strings.Contains(got, line+"\r\n") {

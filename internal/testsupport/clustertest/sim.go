@@ -246,8 +246,7 @@ func (s *sim) schedule(r *rand.Rand) {
 			time.AfterFunc(it.length, done)
 		})
 	}
-	time.Sleep(s.plan.chaos)
-	synctest.Wait()
+	synctest.Sleep(s.plan.chaos)
 	s.stage.Store(quiet)
 	s.log.add("sim", "the network works again, and clients begin no more changes")
 	s.chaosMu.Lock()
@@ -309,8 +308,7 @@ func (s *sim) rest(networkRestored time.Time) {
 		if last := s.truth.changed(); last.After(since) {
 			since = last
 		}
-		time.Sleep(time.Until(since.Add(s.plan.settling())))
-		synctest.Wait()
+		synctest.Sleep(time.Until(since.Add(s.plan.settling())))
 		if !s.truth.changed().After(since) {
 			return
 		}

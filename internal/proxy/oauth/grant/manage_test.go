@@ -226,8 +226,7 @@ func TestUnusedGrantStaysAlive(t *testing.T) {
 			w.node().Start(Hooks{Restored: func() {}})
 		}
 		w.signIn(w.listeners[0])
-		time.Sleep(keepAlive + time.Hour)
-		synctest.Wait()
+		synctest.Sleep(keepAlive + time.Hour)
 		if w.asked() != 1 {
 			t.Errorf("%d requests", w.asked())
 		}
