@@ -24,7 +24,7 @@ import (
 )
 
 // openID is the package of a real OpenID provider for tests.
-const openID = "github.com/zitadel/oidc/v3/example/server@v3.55.1"
+const openID = "github.com/zitadel/oidc/v3/example/server@v3.57.2"
 
 // A provider is a running OpenID provider with the tests' user. Its OAuth client "web" has the
 // secret "secret".
