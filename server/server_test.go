@@ -80,7 +80,7 @@ func runStore(t *testing.T) testNode { return runStoreWith(t, "") }
 func runStoreWith(t *testing.T, keys string) testNode {
 	n := run(t, storeKeys+keys)
 	for _, user := range []string{"ada", "bob"} {
-		_, err := admin.Do(t.Context(), n.server.Admin(), admin.NewUser{Name: user, Password: e2e.Password})
+		_, err := n.server.Admin().Do(t.Context(), admin.NewUser{Name: user, Password: e2e.Password})
 		e2e.Must(t, err)
 	}
 	return n

@@ -49,7 +49,7 @@ func (a *app) moveAccount(user, shard string) error {
 	bar := a.newProgress(0, "")
 	var paused time.Duration
 	var damage mailstore.Damage
-	err := each(a, admin.MoveAccount{User: user, To: shard}, func(m mailstore.MoveReport) {
+	err := a.each(admin.MoveAccount{User: user, To: shard}, func(m mailstore.MoveReport) {
 		switch {
 		case m.Done:
 			paused = m.Paused
@@ -98,13 +98,13 @@ func (a *app) accountWhere() *cobra.Command {
 			}
 			list := make([]accountPlace, len(names))
 			for i, name := range names {
-				shard, err := do(a, admin.ShardOf{User: name})
+				shard, err := a.do(admin.ShardOf{User: name})
 				if err != nil {
 					return err
 				}
 				list[i] = accountPlace{name, shard}
 			}
-			return show(a, list, "NAME\tSHARD", func(p accountPlace) []any { return []any{p.Name, p.Shard} })
+			return a.show(list, "NAME\tSHARD", func(p accountPlace) []any { return []any{p.Name, p.Shard} })
 		},
 	})
 }

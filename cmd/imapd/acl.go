@@ -38,14 +38,14 @@ func (a *app) aclList() *cobra.Command {
 		Long:  "Show the rights of others on the mailboxes of a user. The user always has all rights.\n\n" + rightsHelp,
 		Args:  cobra.RangeArgs(1, 2),
 		RunE: func(cmd *cobra.Command, args []string) error {
-			list, err := do(a, admin.ListRights{User: args[0]})
+			list, err := a.do(admin.ListRights{User: args[0]})
 			if err != nil {
 				return err
 			}
 			if len(args) == 2 {
 				list = slices.DeleteFunc(list, func(r admin.MailboxRights) bool { return r.Mailbox != mailbox.CanonicalName(args[1]) })
 			}
-			return show(a, list, "WHO\tRIGHTS\tMAILBOX", func(r admin.MailboxRights) []any { return []any{r.Who, r.Rights, r.Mailbox} })
+			return a.show(list, "WHO\tRIGHTS\tMAILBOX", func(r admin.MailboxRights) []any { return []any{r.Who, r.Rights, r.Mailbox} })
 		},
 	})
 }
@@ -81,18 +81,18 @@ func (a *app) setRights(user, box, who, rights string) error {
 	if letters == "" {
 		return a.revokeRights(admin.ChangeRights{User: user, RightsChange: c})
 	}
-	return change(a, admin.ChangeRights{User: user, RightsChange: c})
+	return a.change(admin.ChangeRights{User: user, RightsChange: c})
 }
 
 // revokeRights removes all rights of a user or a group, and warns if the access may remain.
 func (a *app) revokeRights(o admin.ChangeRights) error {
-	before, _ := do(a, admin.ListRights{User: o.User}) // the change reports the error
-	if err := change(a, o); err != nil {
+	before, _ := a.do(admin.ListRights{User: o.User}) // the change reports the error
+	if err := a.change(o); err != nil {
 		return err
 	}
 	// This fails for a group.
-	left, _ := do(a, admin.EffectiveRights{User: o.User, Mailbox: o.Mailbox, Who: o.Who})
-	after, err := do(a, admin.ListRights{User: o.User})
+	left, _ := a.do(admin.EffectiveRights{User: o.User, Mailbox: o.Mailbox, Who: o.Who})
+	after, err := a.do(admin.ListRights{User: o.User})
 	switch {
 	case left != "":
 		const format = `%s still has the rights %s, through a group or as an administrator: see "imapd acl list %s"`
@@ -130,7 +130,7 @@ user's aliases.
 				}
 			}
 			c := admin.RightsChange{Mailbox: args[1], Who: args[2], Add: add, Remove: remove}
-			return change(a, admin.ChangeRights{User: args[0], RightsChange: c})
+			return a.change(admin.ChangeRights{User: args[0], RightsChange: c})
 		},
 	}
 	cmd.Flags().StringVar(&add, "add", "", "add the rights with these `letters`")
@@ -163,7 +163,7 @@ func (a *app) aclOffers() *cobra.Command {
   declined  the user does not want to see them`,
 		Args: cobra.ExactArgs(1),
 		RunE: func(cmd *cobra.Command, args []string) error {
-			return showAll(a, admin.ListOffers{User: args[0]}, "OWNER\tSTATE", func(o admin.Offer) []any {
+			return a.showAll(admin.ListOffers{User: args[0]}, "OWNER\tSTATE", func(o admin.Offer) []any {
 				return []any{o.Owner, o.State}
 			})
 		},
@@ -179,7 +179,7 @@ func (a *app) aclAnswer(word, short string) *cobra.Command {
 		Args:    cobra.ExactArgs(2),
 		RunE: func(cmd *cobra.Command, args []string) error {
 			answer := admin.OfferAnswer{Owner: args[1], Accept: word == "accept"}
-			return change(a, admin.AnswerOffer{User: args[0], OfferAnswer: answer})
+			return a.change(admin.AnswerOffer{User: args[0], OfferAnswer: answer})
 		},
 	}
 }
@@ -190,7 +190,7 @@ func (a *app) aclGroups() *cobra.Command {
 		Short: "Show the groups of users",
 		Args:  noArguments,
 		RunE: func(cmd *cobra.Command, _ []string) error {
-			return showAll(a, admin.ListGroups{}, "GROUP\tMEMBERS", func(g admin.UserGroup) []any {
+			return a.showAll(admin.ListGroups{}, "GROUP\tMEMBERS", func(g admin.UserGroup) []any {
 				return []any{g.Name, strings.Join(g.Members, ",")}
 			})
 		},
@@ -215,7 +215,7 @@ func (a *app) aclGroup() *cobra.Command {
 			if c.Remove, err = a.splitNames(c.Remove); err != nil {
 				return err
 			}
-			return change(a, admin.ChangeMembers{Name: args[0], MembersChange: c})
+			return a.change(admin.ChangeMembers{Name: args[0], MembersChange: c})
 		},
 	}
 	cmd.Flags().StringArrayVar(&c.Add, "add", nil, "add this `user`, or several with commas; repeatable")
@@ -243,7 +243,7 @@ this domain, and the name of the account is shared@DOMAIN.`,
   imapd mailbox share shared@example.org Sales @example.org read`,
 		Args: cobra.ExactArgs(1),
 		RunE: func(cmd *cobra.Command, args []string) error {
-			return change(a, admin.CreateShared{Domain: domain, Name: args[0]})
+			return a.change(admin.CreateShared{Domain: domain, Name: args[0]})
 		},
 	}
 	cmd.Flags().StringVar(&domain, "domain", "", "create the mailbox for the users of this domain")
@@ -288,7 +288,7 @@ load the flags of all messages again.`,
 				}
 				set = new(args[2] == "private")
 			}
-			seen, err := do(a, admin.PrivateSeen{User: args[0], Mailbox: args[1], Private: set})
+			seen, err := a.do(admin.PrivateSeen{User: args[0], Mailbox: args[1], Private: set})
 			if err != nil || set != nil {
 				return err
 			}

@@ -169,7 +169,7 @@ func (a *app) findLockouts(r *loginTest, remote netip.Addr) error {
 	if remote.IsValid() {
 		which.Address = remote.String()
 	}
-	locked, err := do(a, admin.ListLockouts{Selection: which})
+	locked, err := a.do(admin.ListLockouts{Selection: which})
 	if mailbox.KindOf(err) == mailbox.Cannot { // no server is running
 		return nil
 	}
@@ -224,7 +224,7 @@ const (
 
 // storedUser returns the user with this name or alias in the store, or nil.
 func (a *app) storedUser(name string) (*admin.User, error) {
-	users, err := do(a, admin.ListUsers{})
+	users, err := a.do(admin.ListUsers{})
 	if i := slices.IndexFunc(users, func(u admin.User) bool { return u.Name == name || slices.Contains(u.Aliases, name) }); i >= 0 {
 		return &users[i], err
 	}
@@ -233,7 +233,7 @@ func (a *app) storedUser(name string) (*admin.User, error) {
 
 // storedHash returns the hash of a user's password in the store without its lock, or "".
 func (a *app) storedHash(name string) (string, error) {
-	users, err := all(a, admin.ExportUsers{})
+	users, err := a.all(admin.ExportUsers{})
 	if err != nil {
 		return "", err
 	}

@@ -47,7 +47,7 @@ such user, or the command failed; 2 wrong usage.`,
 }
 
 func (a *app) unlock(which admin.Unlock) error {
-	result, err := do(a, which)
+	result, err := a.do(which)
 	if err == nil && result.Nodes == 0 {
 		err = a.checkUser(which.User)
 	}

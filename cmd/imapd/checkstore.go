@@ -33,7 +33,7 @@ Exit codes: 0 no faults, or all were repaired; 1 failure; 2 wrong usage; 3 fault
 		RunE: func(cmd *cobra.Command, _ []string) error {
 			var mended, lost int
 			found := []storeFault{}
-			err := each(a, o, func(f mailstore.Finding) {
+			err := a.each(o, func(f mailstore.Finding) {
 				found = append(found, storeFault{f.What, f.Mended, f.Lost})
 				note := ""
 				if f.Lost {
@@ -87,7 +87,7 @@ message of each recipient (docs/guides/store-upgrade.md). The servers may keep r
 		Args:      cobra.MatchAll(cobra.MaximumNArgs(1), cobra.OnlyValidArgs),
 		RunE: func(_ *cobra.Command, args []string) error {
 			to, _ := strconv.Atoi(strings.Join(args, "")) // 0 without an argument
-			format, err := do(a, admin.StoreFormat{To: to})
+			format, err := a.do(admin.StoreFormat{To: to})
 			if err != nil {
 				return err
 			}

@@ -202,7 +202,7 @@ func (a *app) upstreamLogin(
 
 // grantToken returns the server's own token for a user.
 func (a *app) grantToken(user string) (string, error) {
-	token, err := do(a, admin.GetAccessToken{User: user})
+	token, err := a.do(admin.GetAccessToken{User: user})
 	switch {
 	case mailbox.KindOf(err) == mailbox.NoPerm:
 		return "", &exitError{exitNoLogin, err}

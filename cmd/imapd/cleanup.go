@@ -24,7 +24,7 @@ mail.`,
 		Example: `  imapd resume-cleanup`,
 		Args:    noArguments,
 		RunE: func(*cobra.Command, []string) error {
-			if err := change(a, admin.ResumeCleanup{}); err != nil {
+			if err := a.change(admin.ResumeCleanup{}); err != nil {
 				return err
 			}
 			return a.printf("the database owns its large messages, and the cleanup continues\n")
@@ -34,7 +34,7 @@ mail.`,
 
 // tellRemovedUsers says that a command for all users has left out the removed ones.
 func (a *app) tellRemovedUsers() {
-	list, _ := do(a, admin.ListRemoved{}) // a store that keeps none returns an error
+	list, _ := a.do(admin.ListRemoved{}) // a store that keeps none returns an error
 	if len(list) > 0 {
 		const text = "the mail of %s remains until store.removed_retention ends, or until \"imapd user remove --removed\"\n"
 		fmt.Fprintf(a.stderr, text, display.Count(len(list), "removed user"))
@@ -43,7 +43,7 @@ func (a *app) tellRemovedUsers() {
 
 // erase completes a deletion for good, and says what remains of the mail.
 func (a *app) erase(o admin.Erase) error {
-	remains, err := do(a, o)
+	remains, err := a.do(o)
 	if err != nil {
 		return fmt.Errorf("the mail is deleted, but its text may stay in the files of the store: %w", err)
 	}

@@ -106,12 +106,12 @@ func (a *app) valuesOf(ctx context.Context, word, user, begun string) ([]string,
 	var list []string
 	switch word {
 	case "MAILBOX":
-		list, err = admin.Do(ctx, client.Service, admin.ListMailboxes{User: user})
+		list, err = client.Service.Do(ctx, admin.ListMailboxes{User: user})
 	case "GROUP":
-		err = admin.Each(ctx, client.Service, admin.ListEventGroups{}, func(g admin.EventGroup) { list = append(list, g.Name) })
+		err = client.Service.Each(ctx, admin.ListEventGroups{}, func(g admin.EventGroup) { list = append(list, g.Name) })
 	default:
 		var users []admin.User
-		users, err = admin.Do(ctx, client.Service, admin.ListUsers{})
+		users, err = client.Service.Do(ctx, admin.ListUsers{})
 		list = mapped(users, func(u admin.User) string { return u.Name })
 	}
 	if err != nil {

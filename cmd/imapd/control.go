@@ -58,7 +58,7 @@ const silenceWarning = 10 * time.Second
 func (a *app) warnIfSilent(ctx context.Context, s *admin.Service, limit time.Duration) {
 	ctx, cancel := context.WithTimeout(ctx, limit)
 	defer cancel()
-	_, err := admin.Do(ctx, s, admin.DrainDefaults{})
+	_, err := s.Do(ctx, admin.DrainDefaults{})
 	if errors.Is(err, context.DeadlineExceeded) {
 		fmt.Fprintf(a.stderr, "imapd: warning: %v\nThe command keeps waiting.\n", noAnswerError(limit))
 	}
@@ -132,38 +132,38 @@ func openControl(ctx context.Context, c *config.Config, a *app) (*admin.Service,
 }
 
 // do carries out an operation of an administrator, and returns the answer.
-func do[Out any](a *app, o admin.Operation[Out]) (out Out, err error) {
+func (a *app) do[Out any](o admin.Operation[Out]) (out Out, err error) {
 	c, err := a.control()
 	if err != nil {
 		return out, err
 	}
-	return admin.Do(c.ctx, c.Service, o)
+	return c.Service.Do(c.ctx, o)
 }
 
 // change carries out an operation without an answer.
-func change(a *app, o admin.Operation[admin.None]) error {
-	_, err := do(a, o)
+func (a *app) change(o admin.Operation[admin.None]) error {
+	_, err := a.do(o)
 	return err
 }
 
 // each carries out an operation and calls report for each result.
-func each[Item any](a *app, o admin.Report[Item], report func(Item)) error {
+func (a *app) each[Item any](o admin.Report[Item], report func(Item)) error {
 	c, err := a.control()
 	if err != nil {
 		return err
 	}
-	return admin.Each(c.ctx, c.Service, o, report)
+	return c.Service.Each(c.ctx, o, report)
 }
 
 // all carries out an operation and returns all results.
-func all[Item any](a *app, o admin.Report[Item]) (list []Item, err error) {
-	err = each(a, o, func(item Item) { list = append(list, item) })
+func (a *app) all[Item any](o admin.Report[Item]) (list []Item, err error) {
+	err = a.each(o, func(item Item) { list = append(list, item) })
 	return list, err
 }
 
 // changeLogin carries out an operation that ends connections of a user, and prints their number.
 func (a *app) changeLogin(user string, o admin.Operation[admin.None]) error {
-	if err := change(a, o); err != nil {
+	if err := a.change(o); err != nil {
 		return err
 	}
 	return a.tellLoggedOut(user)
@@ -171,7 +171,7 @@ func (a *app) changeLogin(user string, o admin.Operation[admin.None]) error {
 
 // userNames returns the names of all users.
 func (a *app) userNames() ([]string, error) {
-	users, err := do(a, admin.ListUsers{})
+	users, err := a.do(admin.ListUsers{})
 	return mapped(users, func(u admin.User) string { return u.Name }), err
 }
 

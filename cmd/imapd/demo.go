@@ -194,14 +194,14 @@ func newDemoPassword() string { return strings.ToLower(rand.Text()[:12]) }
 // setUser creates a user, or sets the password of an existing one.
 func (d *demo) setUser(ctx context.Context, name, password string) error {
 	control := cmp.Or(d.backend, d.servers[0]).Admin()
-	there, err := admin.Do(ctx, control, admin.ListUsers{})
+	there, err := control.Do(ctx, admin.ListUsers{})
 	if err != nil {
 		return err
 	}
 	if slices.ContainsFunc(there, func(u admin.User) bool { return u.Name == name }) {
-		_, err = admin.Do(ctx, control, admin.SetPassword{User: name, Password: password})
+		_, err = control.Do(ctx, admin.SetPassword{User: name, Password: password})
 	} else {
-		_, err = admin.Do(ctx, control, admin.NewUser{Name: name, Password: password, Admin: name == demoUser})
+		_, err = control.Do(ctx, admin.NewUser{Name: name, Password: password, Admin: name == demoUser})
 	}
 	if err != nil {
 		return fmt.Errorf("user %s: %w", name, err)

@@ -114,7 +114,7 @@ func (a *app) eventsGroups() *cobra.Command {
   imapd events groups --shards --json`,
 		Args: noArguments,
 		RunE: func(cmd *cobra.Command, _ []string) error {
-			states, err := all(a, admin.ListEventGroups{}) // after an error: those of the other databases
+			states, err := a.all(admin.ListEventGroups{}) // after an error: those of the other databases
 			if err != nil && len(states) == 0 {
 				return err
 			}
@@ -182,7 +182,7 @@ Exit codes: 0 success; 1 failure; 2 wrong usage; 3 with --over: a group is furth
 			if err != nil {
 				return usageErrorf("--over: %w", err)
 			}
-			states, err := all(a, admin.ListEventGroups{})
+			states, err := a.all(admin.ListEventGroups{})
 			if err != nil {
 				return err
 			}
@@ -195,7 +195,7 @@ Exit codes: 0 success; 1 failure; 2 wrong usage; 3 with --over: a group is furth
 			if len(args) > 0 {
 				list = slices.DeleteFunc(list, func(g admin.EventGroup) bool { return !slices.Contains(args, g.Name) })
 			}
-			err = show(a, list, "GROUP\tBEHIND\tLAG", func(g admin.EventGroup) []any {
+			err = a.show(list, "GROUP\tBEHIND\tLAG", func(g admin.EventGroup) []any {
 				return []any{g.Name, g.Behind, showLag(g)}
 			})
 			if err != nil {
@@ -219,7 +219,7 @@ func (a *app) changesGroup(name, short string, o admin.ChangeEventGroup) *cobra.
 		Args:    cobra.ExactArgs(1),
 		RunE: func(cmd *cobra.Command, args []string) error {
 			o.Group = args[0]
-			return change(a, o)
+			return a.change(o)
 		},
 	}
 }
@@ -233,7 +233,7 @@ of all nodes. Until then the store keeps the events that the group has not handl
 		Example: `  imapd events remove webhook:crm`,
 		Args:    cobra.ExactArgs(1),
 		RunE: func(cmd *cobra.Command, args []string) error {
-			return change(a, admin.RemoveEventGroup{Group: args[0]})
+			return a.change(admin.RemoveEventGroup{Group: args[0]})
 		},
 	}
 }
@@ -251,7 +251,7 @@ func (a *app) deadRedeliver() *cobra.Command {
 within a third of events.lease. Letters that are handled disappear; the others stay.`,
 	}
 	return a.handlesDead(cmd, "will be handled again", func(c admin.DeadChoice) (int, error) {
-		return do(a, admin.RedeliverDead{DeadChoice: c})
+		return a.do(admin.RedeliverDead{DeadChoice: c})
 	})
 }
 
@@ -262,7 +262,7 @@ func (a *app) deadDelete() *cobra.Command {
 		Long:  "Delete dead letters permanently. Their groups never handle these events.",
 	}
 	return a.handlesDead(cmd, "deleted", func(c admin.DeadChoice) (int, error) {
-		return do(a, admin.RemoveDead{DeadChoice: c})
+		return a.do(admin.RemoveDead{DeadChoice: c})
 	})
 }
 
@@ -278,7 +278,7 @@ func (a *app) deadList() *cobra.Command {
 			if limit < 1 {
 				return usageErrorf("--limit must be positive")
 			}
-			list, err := all(a, admin.ListDead{Group: strings.Join(args, ""), Limit: limit})
+			list, err := a.all(admin.ListDead{Group: strings.Join(args, ""), Limit: limit})
 			if err != nil && len(list) == 0 {
 				return err
 			}
@@ -328,7 +328,7 @@ func (a *app) deadShow() *cobra.Command {
   imapd events dead show 17 --json`,
 		Args: cobra.ExactArgs(1),
 		RunE: func(cmd *cobra.Command, args []string) error {
-			return showOne(a, admin.GetDead{ID: args[0]}, func(out io.Writer, d admin.DeadEvent) error {
+			return a.showOne(admin.GetDead{ID: args[0]}, func(out io.Writer, d admin.DeadEvent) error {
 				fmt.Fprintf(out, "dead letter %s of %s\n", d.ID, d.Group)
 				last := d.Last.Local().Format(time.DateTime)
 				fmt.Fprintf(out, "%s, the last at %s: %s\n", display.Count(d.Attempts, "attempt"), last, display.Printable(d.Error))

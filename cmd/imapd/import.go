@@ -96,7 +96,7 @@ func (a *app) importMail(ctx context.Context, user, path string, o transfer.Opti
 	watch := p.watcher()
 	var report transfer.Report
 	watch.Share = func(box string, g transfer.Grant) error {
-		return change(a, admin.ChangeRights{User: user, RightsChange: admin.RightsChange{Mailbox: box, Who: g.Who, Add: g.Rights}})
+		return a.change(admin.ChangeRights{User: user, RightsChange: admin.RightsChange{Mailbox: box, Who: g.Who, Add: g.Rights}})
 	}
 	watch.Counted = func(c transfer.Count) { report = append(report, c) }
 	result, err := transfer.Import(ctx, store, source, journal, watch)
@@ -117,7 +117,7 @@ func (a *app) importMail(ctx context.Context, user, path string, o transfer.Opti
 
 // warnOfRecord says so if a new route would not lead a user to the imported mail.
 func (a *app) warnOfRecord(name string) {
-	effect, _ := do(a, admin.ExplainMigration{User: name}) // only for a warning
+	effect, _ := a.do(admin.ExplainMigration{User: name}) // only for a warning
 	if effect.Backend == "" {
 		return
 	}

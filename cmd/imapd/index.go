@@ -95,7 +95,7 @@ func (a *app) index(w admin.IndexWork) error {
 	var p *progress
 	var out []admin.IndexReport
 	var uncleared []string
-	err := each(a, w, func(r admin.IndexReport) {
+	err := a.each(w, func(r admin.IndexReport) {
 		switch {
 		case r.State != nil:
 			out = append(out, r)

@@ -26,7 +26,7 @@ func (a *app) eachReport(w admin.MailWork, show func(admin.MailReport)) (mailTal
 	var t mailTally
 	var bar *progress
 	boxes, users := make(map[string]struct{}), make(map[string]struct{})
-	err := each(a, w, func(r admin.MailReport) {
+	err := a.each(w, func(r admin.MailReport) {
 		switch {
 		case r.Users > 0:
 			bar = a.newProgress(int64(r.Users), "users")

@@ -73,7 +73,7 @@ func (a *app) isStoredName(text string) bool {
 	if text == "" || strings.Count(text, "@") > 1 {
 		return false
 	}
-	_, err := do(a, admin.Origin{User: text})
+	_, err := a.do(admin.Origin{User: text})
 	return err == nil
 }
 
@@ -82,12 +82,12 @@ func (a *app) isStoredName(text string) bool {
 func (a *app) reportingVacantRights(cmd *cobra.Command) *cobra.Command {
 	run := cmd.RunE
 	cmd.RunE = func(cmd *cobra.Command, args []string) error {
-		before, beforeErr := do(a, admin.ListVacantRights{})
+		before, beforeErr := a.do(admin.ListVacantRights{})
 		err := run(cmd, args)
 		if beforeErr != nil { // the command has reported it
 			return err
 		}
-		after, afterErr := do(a, admin.ListVacantRights{})
+		after, afterErr := a.do(admin.ListVacantRights{})
 		if afterErr != nil && err == nil {
 			a.warn("cannot check whether removed names still have rights on mailboxes: " + afterErr.Error())
 		}

@@ -45,11 +45,11 @@ func (a *app) oauthList() *cobra.Command {
 }
 
 func (a *app) listGrants() error {
-	grants, err := do(a, admin.ListGrants{})
+	grants, err := a.do(admin.ListGrants{})
 	if err != nil {
 		return err
 	}
-	err = show(a, grants, "USER\tUPSTREAM\tGRANT\tSTATE\tSIGNED IN\tREFRESHED", func(g admin.Grant) []any {
+	err = a.show(grants, "USER\tUPSTREAM\tGRANT\tSTATE\tSIGNED IN\tREFRESHED", func(g admin.Grant) []any {
 		signedIn := cmp.Or(minuteOf(g.Created), "-")
 		refreshed := cmp.Or(minuteOf(g.Refreshed), "-")
 		return []any{cmp.Or(g.User, "*"), cmp.Or(g.Upstream, "-"), grantKind(g), g.State, signedIn, refreshed}
@@ -119,7 +119,7 @@ all grants of this account for the application, also those in other token files.
 }
 
 func (a *app) removeGrant(user string) error {
-	removed, err := do(a, admin.RemoveGrant{User: user})
+	removed, err := a.do(admin.RemoveGrant{User: user})
 	if err != nil {
 		return err
 	}

@@ -82,7 +82,7 @@ func (a *app) loginToServer(ctx context.Context, name string, f *oauthLoginFlags
 	if err != nil {
 		return err
 	}
-	passwords, err := do(a, admin.ListAppPasswords{User: user})
+	passwords, err := a.do(admin.ListAppPasswords{User: user})
 	if err != nil {
 		return err
 	}

@@ -44,8 +44,8 @@ func (a *app) warn(text string) {
 }
 
 // showOne carries out an operation and prints its answer: as JSON with --json, otherwise by write.
-func showOne[T any](a *app, o admin.Operation[T], write func(io.Writer, T) error) error {
-	answer, err := do(a, o)
+func (a *app) showOne[T any](o admin.Operation[T], write func(io.Writer, T) error) error {
+	answer, err := a.do(o)
 	if err != nil {
 		return err
 	}
@@ -56,7 +56,7 @@ func showOne[T any](a *app, o admin.Operation[T], write func(io.Writer, T) error
 }
 
 // show prints a list: as JSON with --json, otherwise as a table.
-func show[T any](a *app, list []T, columns string, row func(T) []any) error {
+func (a *app) show[T any](list []T, columns string, row func(T) []any) error {
 	if a.json {
 		return printJSON(a.stdout, append([]T{}, list...))
 	}
@@ -64,12 +64,12 @@ func show[T any](a *app, list []T, columns string, row func(T) []any) error {
 }
 
 // showAll carries out an operation and shows the list that it returns.
-func showAll[T any](a *app, o admin.Operation[[]T], columns string, row func(T) []any) error {
-	list, err := do(a, o)
+func (a *app) showAll[T any](o admin.Operation[[]T], columns string, row func(T) []any) error {
+	list, err := a.do(o)
 	if err != nil {
 		return err
 	}
-	return show(a, list, columns, row)
+	return a.show(list, columns, row)
 }
 
 // writeTable writes a table. Tabs separate the names of the columns.

@@ -41,7 +41,7 @@ func (a *app) quotaGet() *cobra.Command {
 				}
 				return a.showQuotas(nil, []mailbox.SharedQuota{q})
 			}
-			q, err := do(a, admin.GetQuota{User: args[0]})
+			q, err := a.do(admin.GetQuota{User: args[0]})
 			if err != nil {
 				return err
 			}
@@ -57,11 +57,11 @@ func (a *app) quotaList() *cobra.Command {
 		Long:  "Show the limits and usage of each user, then of users who share limits.\n\n" + quotaColumns,
 		Args:  noArguments,
 		RunE: func(cmd *cobra.Command, _ []string) error {
-			list, err := do(a, admin.ListQuotas{})
+			list, err := a.do(admin.ListQuotas{})
 			if err != nil {
 				return err
 			}
-			shared, err := do(a, admin.ListSharedQuotas{})
+			shared, err := a.do(admin.ListSharedQuotas{})
 			return errors.Join(err, a.showQuotas(list, shared))
 		},
 	})
@@ -181,12 +181,12 @@ func (a *app) setQuota(name string, f *quotaSetFlags) error {
 	case f.changesShared():
 		return usageErrorf("--each-storage, --each-messages, --each-mailboxes, --add and --remove need a name such as @example.org")
 	case f.useDefault:
-		return change(a, admin.SetQuota{User: name})
+		return a.change(admin.SetQuota{User: name})
 	case !f.limits.given():
 		return usageErrorf("give --storage, --messages, --mailboxes or --default")
 	}
 	l, _ := f.limits.parse() // checked above
-	return change(a, admin.SetQuota{User: name, Changes: &l})
+	return a.change(admin.SetQuota{User: name, Changes: &l})
 }
 
 // limitFlags are limits given on the command line. An empty field leaves its limit as it is.
@@ -231,7 +231,7 @@ this command; 3 with --check: some usage is wrong.`,
 			if err != nil {
 				return err
 			}
-			err = each(a, admin.Recount{Users: users, Mend: !check}, func(r admin.Recounted) {
+			err = a.each(admin.Recount{Users: users, Mend: !check}, func(r admin.Recounted) {
 				switch {
 				case r.Summary != nil:
 					sum = *r.Summary
@@ -346,7 +346,7 @@ func (a *app) printQuotas(users []admin.UserQuota, shared []mailbox.SharedQuota)
 func isShared(name string) bool { return strings.HasPrefix(name, "@") }
 
 func (a *app) findShared(name string) (q mailbox.SharedQuota, err error) {
-	list, err := do(a, admin.ListSharedQuotas{})
+	list, err := a.do(admin.ListSharedQuotas{})
 	for _, q := range list {
 		if strings.EqualFold(q.Name, name) {
 			return q, nil
@@ -369,7 +369,7 @@ func showEach(l *mailbox.QuotaLimits) string {
 
 func (a *app) setShared(name string, f *quotaSetFlags) error {
 	if f.useDefault {
-		return change(a, admin.RemoveSharedQuota{Name: name})
+		return a.change(admin.RemoveSharedQuota{Name: name})
 	}
 	if !f.limits.given() && !f.changesShared() {
 		return usageErrorf("give a limit, --add, --remove or --default")
@@ -383,5 +383,5 @@ func (a *app) setShared(name string, f *quotaSetFlags) error {
 		l, _ := f.each.parse()
 		o.EachChanges = &l
 	}
-	return change(a, o)
+	return a.change(o)
 }

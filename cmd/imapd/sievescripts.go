@@ -40,7 +40,7 @@ func (a *app) originOf(name string) string {
 	if a.sieveScripts() == nil {
 		return ""
 	}
-	origin, _ := do(a, admin.Origin{User: name}) // the user may not exist
+	origin, _ := a.do(admin.Origin{User: name}) // the user may not exist
 	return origin
 }
 
@@ -86,7 +86,7 @@ func (a *app) refuseAdminCatchAll(name string, aliases []string) error {
 // userNamed returns the user with this login name or alias, or nil.
 func (a *app) userNamed(name string) (*admin.User, error) {
 	name = a.normalized(name)
-	users, err := do(a, admin.ListUsers{})
+	users, err := a.do(admin.ListUsers{})
 	for _, u := range users {
 		if u.Name == name || slices.Contains(u.Aliases, name) {
 			return &u, nil

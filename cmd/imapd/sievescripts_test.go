@@ -46,12 +46,12 @@ listen = [{ address = "unix:lmtp.sock", protocol = "lmtp" }]`, dataDir)
 		t.Fatal(err)
 	}
 	defer a.endControl()
-	_, added := do(a, admin.NewUser{Name: "ada@example.org", Password: "password1"})
-	_, noted := do(a, admin.LeftScripts{Add: map[string]string{"sam@example.org": "1", "ada@example.org": "2"}})
+	_, added := a.do(admin.NewUser{Name: "ada@example.org", Password: "password1"})
+	_, noted := a.do(admin.LeftScripts{Add: map[string]string{"sam@example.org": "1", "ada@example.org": "2"}})
 	if err := errors.Join(added, noted, a.setAsideFormerScripts("sam@example.org")); err != nil {
 		t.Fatal(err)
 	}
-	left, err := do(a, admin.LeftScripts{})
+	left, err := a.do(admin.LeftScripts{})
 	if exists(sam) || !exists(ada) || len(left) > 0 || err != nil {
 		t.Errorf("got scripts of sam: %v, of ada: %v, the list %v, %v; want only those of ada", exists(sam), exists(ada), left, err)
 	}

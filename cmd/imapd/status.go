@@ -90,7 +90,7 @@ func (a *app) askStatus() (status.Summary, error) {
 		return status.Summary{}, err
 	}
 	defer server.Close()
-	summary, err := admin.Do(ctx, server, admin.GetStatus{})
+	summary, err := server.Do(ctx, admin.GetStatus{})
 	if errors.Is(err, context.DeadlineExceeded) {
 		return summary, serverDownError{noAnswerError(statusTimeout)}
 	}

@@ -89,7 +89,7 @@ func (a *app) trace(o admin.Trace) error {
 	var untraced []string // nodes
 	var writeErr error
 	printer := tracePrinter{out: a.stdout, json: a.json}
-	err = admin.Each(c.ctx, c.Service, o, func(l tracing.Line) {
+	err = c.Service.Each(c.ctx, o, func(l tracing.Line) {
 		if l.Kind == tracing.Unanswered && !slices.Contains(untraced, l.Node) {
 			untraced = append(untraced, l.Node)
 		}

@@ -58,7 +58,7 @@ A user of an [[upstream]] with app_passwords or login = "oauth" is added if nece
 				}
 				p.From = append(p.From, network)
 			}
-			made, err := do(a, admin.AddAppPassword{User: args[0], AppPassword: p})
+			made, err := a.do(admin.AddAppPassword{User: args[0], AppPassword: p})
 			if err != nil {
 				return err
 			}
@@ -95,7 +95,7 @@ func (a *app) appPasswordList() *cobra.Command {
 		Args: cobra.ExactArgs(1),
 		RunE: func(cmd *cobra.Command, args []string) error {
 			const columns = "NAME\tPROTOCOLS\tALLOWED FROM\tCREATED\tLAST USED\tLAST ADDRESS"
-			return showAll(a, admin.ListAppPasswords{User: args[0]}, columns, appPasswordRow)
+			return a.showAll(admin.ListAppPasswords{User: args[0]}, columns, appPasswordRow)
 		},
 	})
 }

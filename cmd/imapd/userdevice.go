@@ -23,7 +23,7 @@ func (a *app) deviceList() *cobra.Command {
 		Args:  cobra.ExactArgs(1),
 		RunE: func(_ *cobra.Command, args []string) error {
 			const columns = "ID\tNAME\tKIND\tSERVER\tFOLDERS\tSHOWS\tEXPIRES\tSTATE"
-			return showAll(a, admin.ListDevices{User: args[0]}, columns, deviceRow)
+			return a.showAll(admin.ListDevices{User: args[0]}, columns, deviceRow)
 		},
 	})
 }
@@ -42,7 +42,7 @@ func (a *app) deviceTest() *cobra.Command {
 		Short: "Send a test notification to a device",
 		Args:  cobra.ExactArgs(2),
 		RunE: func(_ *cobra.Command, args []string) error {
-			return change(a, admin.TestDevice{User: args[0], ID: args[1]})
+			return a.change(admin.TestDevice{User: args[0], ID: args[1]})
 		},
 	}
 }
@@ -55,7 +55,7 @@ func (a *app) deviceResume() *cobra.Command {
 remove the devices instead: they would get this person's mail.`,
 		Args: cobra.ExactArgs(1),
 		RunE: func(_ *cobra.Command, args []string) error {
-			return change(a, admin.ResumeDevices{User: args[0]})
+			return a.change(admin.ResumeDevices{User: args[0]})
 		},
 	}
 }
@@ -66,7 +66,7 @@ func (a *app) deviceRemove() *cobra.Command {
 		Short: "Remove a device, and stop its notifications",
 		Args:  cobra.ExactArgs(2),
 		RunE: func(_ *cobra.Command, args []string) error {
-			return change(a, admin.RemoveDevice{User: args[0], ID: args[1]})
+			return a.change(admin.RemoveDevice{User: args[0], ID: args[1]})
 		},
 	}
 }
@@ -90,7 +90,7 @@ device with the same topic or token. Apple Mail adds its devices itself.`,
 					return fmt.Errorf("--token-file: %w", err)
 				}
 			}
-			added, err := do(a, admin.AddDevice{User: args[0], Device: d})
+			added, err := a.do(admin.AddDevice{User: args[0], Device: d})
 			if err != nil {
 				return err
 			}

@@ -107,7 +107,7 @@ func (a *app) importUserList(list *userlist.List, f userImport) error {
 	defer show.finish()
 	done := 0
 	for batch := range batches(list.Users) {
-		listings, err := do(a, admin.ImportUsers{Users: batch, Existing: existing, Typed: list.Typed})
+		listings, err := a.do(admin.ImportUsers{Users: batch, Existing: existing, Typed: list.Typed})
 		for _, l := range listings {
 			if l.Fault != "" { // another administrator has changed the users since checkUsers
 				err = errors.New(l.Fault)
@@ -164,7 +164,7 @@ func (a *app) checkUsers(list *userlist.List, existing auth.Existing) (map[auth.
 	overridden := map[string]int{} // the number of users, by their login source
 	i := 0
 	for batch := range batches(list.Users) {
-		listings, err := do(a, admin.ImportUsers{Users: batch, Existing: existing, Typed: list.Typed, Dry: true})
+		listings, err := a.do(admin.ImportUsers{Users: batch, Existing: existing, Typed: list.Typed, Dry: true})
 		if err != nil {
 			return nil, err
 		}
@@ -269,7 +269,7 @@ begin with "#".`,
 			if !ok {
 				return usageErrorf("--format must be csv or passwd-file")
 			}
-			users, err := all(a, admin.ExportUsers{})
+			users, err := a.all(admin.ExportUsers{})
 			if err != nil {
 				return err
 			}

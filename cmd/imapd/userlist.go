@@ -37,7 +37,7 @@ passwords: see "imapd user export". A locked user has "locked": true in JSON, an
 			if a.json || asCSV {
 				return a.listForPrograms(asCSV)
 			}
-			return showAll(a, admin.ListUsers{}, "NAME\tSTATE\tCREATED\tALIASES", func(u admin.User) []any {
+			return a.showAll(admin.ListUsers{}, "NAME\tSTATE\tCREATED\tALIASES", func(u admin.User) []any {
 				return []any{u.Name, userState(u), u.Created.Format("2006-01-02"), strings.Join(u.Aliases, " ")}
 			})
 		},
@@ -81,11 +81,11 @@ type userRecord struct {
 
 // listForPrograms prints the users as CSV or JSON.
 func (a *app) listForPrograms(asCSV bool) error {
-	listed, err := all(a, admin.ExportUsers{})
+	listed, err := a.all(admin.ExportUsers{})
 	if err != nil {
 		return err
 	}
-	users, err := do(a, admin.ListUsers{})
+	users, err := a.do(admin.ListUsers{})
 	if err != nil {
 		return err
 	}
@@ -149,7 +149,7 @@ Logins by administrators for a user do not count, and the users of backends are 
 			if err != nil {
 				return err
 			}
-			users, err := do(a, admin.ListUsers{})
+			users, err := a.do(admin.ListUsers{})
 			if err != nil {
 				return err
 			}
@@ -160,7 +160,7 @@ Logins by administrators for a user do not count, and the users of backends are 
 			}
 			slices.SortStableFunc(users, func(a, b admin.User) int { return b.LastLogin.At.Compare(a.LastLogin.At) })
 			list := mapped(users, func(u admin.User) userLogin { return userLogin{u.Name, u.LastLogin} })
-			return show(a, list, "NAME\tLAST LOGIN\tPROTOCOL\tADDRESS", func(u userLogin) []any {
+			return a.show(list, "NAME\tLAST LOGIN\tPROTOCOL\tADDRESS", func(u userLogin) []any {
 				l := u.LastLogin
 				return []any{u.Name, cmp.Or(minuteOf(l.At), "-"), cmp.Or(l.Protocol, "-"), addressOf(l.Address)}
 			})

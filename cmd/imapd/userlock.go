@@ -20,7 +20,7 @@ This works for users of a login source too. A password that a backend checks sta
 Only "imapd user enable" lifts the lock. A new password or an import does not.`,
 		Args: cobra.ExactArgs(1),
 		RunE: func(cmd *cobra.Command, args []string) error {
-			locked, err := do(a, admin.LockUser{User: args[0]})
+			locked, err := a.do(admin.LockUser{User: args[0]})
 			if err != nil {
 				return err
 			}
@@ -43,7 +43,7 @@ New mail is refused with a temporary error, so senders keep it and try again, us
 for some days. Stored mail is kept. To go on receiving mail, use "imapd user lock" instead.`,
 		Args: cobra.ExactArgs(1),
 		RunE: func(cmd *cobra.Command, args []string) error {
-			if err := change(a, admin.SetDisabled{User: args[0], Disabled: true}); err != nil {
+			if err := a.change(admin.SetDisabled{User: args[0], Disabled: true}); err != nil {
 				return err
 			}
 			a.warnAfterLock(args[0])
@@ -59,14 +59,14 @@ func (a *app) userEnable() *cobra.Command {
 		Long:  "Let a disabled or locked user log in and receive mail again.",
 		Args:  cobra.ExactArgs(1),
 		RunE: func(cmd *cobra.Command, args []string) error {
-			return change(a, admin.SetDisabled{User: args[0], Disabled: false})
+			return a.change(admin.SetDisabled{User: args[0], Disabled: false})
 		},
 	}
 }
 
 // loginRoute returns the route of a user for warnings, and the zero route after an error.
 func (a *app) loginRoute(user string) admin.LoginRoute {
-	route, _ := do(a, admin.GetLoginRoute{User: user})   // the command itself has succeeded
+	route, _ := a.do(admin.GetLoginRoute{User: user})   // the command itself has succeeded
 	route.Sieve = route.Sieve || a.sieveScripts() != nil // root may see more than the server
 	return route
 }
@@ -89,7 +89,7 @@ func (a *app) warnAfterLock(user string) {
 
 // warnOfRemainingAccess names the access to a user's mail that a kick leaves.
 func (a *app) warnOfRemainingAccess(user string) {
-	left, err := do(a, admin.GetRemainingAccess{User: user})
+	left, err := a.do(admin.GetRemainingAccess{User: user})
 	if err != nil {
 		a.warn(fmt.Sprintf("cannot check for app passwords and other names of %s: %v", user, err))
 	}

@@ -68,8 +68,8 @@ With --none, the store has no password for the user. A password in a login sourc
 
 // changePassword sets or removes a user's password, and prints what follows from that.
 func (a *app) changePassword(user string, o admin.Operation[admin.None]) error {
-	before, _ := do(a, admin.ListAppPasswords{User: user}) // the change reports the same errors in its own words
-	if err := change(a, o); err != nil {
+	before, _ := a.do(admin.ListAppPasswords{User: user}) // the change reports the same errors in its own words
+	if err := a.change(o); err != nil {
 		return err
 	}
 	if err := a.tellLoggedOut(user); err != nil {
@@ -85,7 +85,7 @@ func (a *app) changePassword(user string, o admin.Operation[admin.None]) error {
 
 // warnOfSource says whether a login source still decides on a user after a change of the stored password.
 func (a *app) warnOfSource(user string) admin.PasswordState {
-	state, err := do(a, admin.GetPasswordState{User: user})
+	state, err := a.do(admin.GetPasswordState{User: user})
 	if err != nil { // the change itself has succeeded
 		a.warn(fmt.Sprintf("cannot tell whether %s is locked, or in a login source: %v", user, err))
 		return state
@@ -105,7 +105,7 @@ func (a *app) tellIfRevoked(user string, names []string) {
 	if len(names) == 0 {
 		return
 	}
-	after, err := do(a, admin.ListAppPasswords{User: user})
+	after, err := a.do(admin.ListAppPasswords{User: user})
 	if err != nil { // the change itself has succeeded
 		fmt.Fprintf(a.stderr, "cannot list the app passwords that have ended: %v\n", err)
 		return

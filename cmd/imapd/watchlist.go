@@ -20,7 +20,7 @@ func (a *app) eventsWatches() *cobra.Command {
 		Example: "  imapd events watches --failing",
 		Args:    noArguments,
 		RunE: func(*cobra.Command, []string) error {
-			list, err := all(a, admin.ListWatches{})
+			list, err := a.all(admin.ListWatches{})
 			if err != nil {
 				return err
 			}
@@ -32,7 +32,7 @@ func (a *app) eventsWatches() *cobra.Command {
 				}
 				return t.Local().Format(time.DateTime)
 			}
-			return show(a, list, "USER\tMAILBOXES\tLAST MAIL\tLAST RESET\tSINCE\tSTATE", func(w admin.Watch) []any {
+			return a.show(list, "USER\tMAILBOXES\tLAST MAIL\tLAST RESET\tSINCE\tSTATE", func(w admin.Watch) []any {
 				return []any{w.User, len(w.Mailboxes), at(w.LastMail), at(w.LastReset), at(w.Since), cmp.Or(display.Printable(w.Error), "watching")}
 			})
 		},

@@ -74,7 +74,7 @@ command failed; 2 wrong usage.`,
 // whoClients prints the clients of all users.
 func (a *app) whoClients() error {
 	found := whoResult{Connections: []admin.Connection{}}
-	err := each(a, admin.ListConnections{}, func(i admin.ConnectionItem) {
+	err := a.each(admin.ListConnections{}, func(i admin.ConnectionItem) {
 		if i.Connection != nil {
 			found.Connections = append(found.Connections, *i.Connection)
 		}
@@ -200,7 +200,7 @@ there is no such user, or the command failed; 2 wrong usage.`,
 			if given != 1 || which == (admin.Selection{}) {
 				return usageErrorf("name a user, an --address or a --session")
 			}
-			ended, err := do(a, admin.Disconnect{Selection: which})
+			ended, err := a.do(admin.Disconnect{Selection: which})
 			if err == nil {
 				err = a.reviewKick(which.User, ended)
 			}
@@ -251,11 +251,11 @@ func (a *app) checkUser(name string) error {
 	if normal, err := names.Normalize(name); err != nil || c.Upstream(normal) >= 0 {
 		return err
 	}
-	_, err = do(a, admin.GetQuota{User: name}) // only to learn whether the user exists
+	_, err = a.do(admin.GetQuota{User: name}) // only to learn whether the user exists
 	if mailbox.KindOf(err) != mailbox.NonExistent {
 		return nil
 	}
-	if removed, _ := do(a, admin.WasRemoved{User: name}); removed { // scripts kick a user after the removal
+	if removed, _ := a.do(admin.WasRemoved{User: name}); removed { // scripts kick a user after the removal
 		return nil
 	}
 	return err
@@ -269,7 +269,7 @@ func endedText(e admin.Ended) string {
 // unless there were none, and whether others still have rights on the user's mailboxes. It prints
 // to standard error. Call it after a new password, and after a user was disabled or removed.
 func (a *app) tellLoggedOut(user string) error {
-	ended, err := do(a, admin.CountLoggedOut{User: user})
+	ended, err := a.do(admin.CountLoggedOut{User: user})
 	switch {
 	case mailbox.KindOf(err) == mailbox.Cannot: // no server is running here
 		return nil

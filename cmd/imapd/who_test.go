@@ -98,7 +98,7 @@ func TestWhoAndKick(t *testing.T) {
 	defer control.Close()
 	change := func(o admin.Operation[admin.None]) {
 		t.Helper()
-		if _, err := admin.Do(t.Context(), control.Service, o); err != nil {
+		if _, err := control.Service.Do(t.Context(), o); err != nil {
 			t.Fatal(err)
 		}
 	}
@@ -107,7 +107,7 @@ func TestWhoAndKick(t *testing.T) {
 		clients := connect()
 		start := time.Now()
 		change(o)
-		got, err := admin.Do(t.Context(), control.Service, admin.CountLoggedOut{User: demoUser})
+		got, err := control.Service.Do(t.Context(), admin.CountLoggedOut{User: demoUser})
 		if err != nil || got.Connections != 3 || got.Nodes != 3 || len(got.Unanswered) > 0 {
 			t.Errorf("ended %+v, %v", got, err)
 		}
@@ -119,7 +119,7 @@ func TestWhoAndKick(t *testing.T) {
 	const own = "another"
 	ended("* BYE [EXPIRED]", admin.SetPassword{User: demoUser, Password: own})
 	phone := admin.AddAppPassword{User: demoUser, AppPassword: mailbox.AppPassword{Name: "Phone"}}
-	app, err := admin.Do(t.Context(), control.Service, phone)
+	app, err := control.Service.Do(t.Context(), phone)
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -160,7 +160,7 @@ func TestWhoAndKick(t *testing.T) {
 		}
 	}
 	rename := admin.RenameUser{User: demoProber, Renaming: admin.Renaming{To: "renamed"}}
-	if _, err := admin.Do(t.Context(), control.Service, rename); err != nil {
+	if _, err := control.Service.Do(t.Context(), rename); err != nil {
 		t.Fatal(err)
 	}
 	other.until("* BYE [EXPIRED] this user has a new name")
@@ -168,7 +168,7 @@ func TestWhoAndKick(t *testing.T) {
 
 // TestLoggedOutWithoutServer: without a server, CountLoggedOut returns an error of kind Cannot.
 func TestLoggedOutWithoutServer(t *testing.T) {
-	if _, err := admin.Do(t.Context(), &admin.Service{}, admin.CountLoggedOut{User: "alice"}); mailbox.KindOf(err) != mailbox.Cannot {
+	if _, err := new(admin.Service).Do(t.Context(), admin.CountLoggedOut{User: "alice"}); mailbox.KindOf(err) != mailbox.Cannot {
 		t.Error(err)
 	}
 }

@@ -13,7 +13,7 @@ import (
 
 // whoUser is "imapd who USER".
 func (a *app) whoUser(name string, check bool) error {
-	report, err := do(a, admin.ReportUser{User: name, Check: check})
+	report, err := a.do(admin.ReportUser{User: name, Check: check})
 	if err == nil && len(report.Connections) == 0 && report.Backend.Upstream == "" {
 		err = a.checkUser(name)
 	}

@@ -130,15 +130,15 @@ func wantKind(t *testing.T, err error, want mailbox.Kind) {
 
 func testUsers(t *testing.T, c *Service) {
 	ctx := t.Context()
-	u, err := Do(ctx, c, NewUser{Name: "Alice@Example.org", Password: "x", Aliases: []string{"a/b%2F?#"}, Admin: true})
+	u, err := c.Do(ctx, NewUser{Name: "Alice@Example.org", Password: "x", Aliases: []string{"a/b%2F?#"}, Admin: true})
 	if err != nil || u.Name != "alice@example.org" || !u.Admin || !u.HasPassword || time.Since(u.Created) > time.Hour {
 		t.Fatalf("%+v %v", u, err)
 	}
-	_, err = Do(ctx, c, NewUser{Name: "alice@example.org"})
+	_, err = c.Do(ctx, NewUser{Name: "alice@example.org"})
 	wantKind(t, err, mailbox.AlreadyExists)
-	_, err = Do(ctx, c, NewUser{Name: ""})
+	_, err = c.Do(ctx, NewUser{Name: ""})
 	wantKind(t, err, mailbox.Cannot)
-	if _, err := Do(ctx, c, GetQuota{"a/b%2F?#"}); err != nil {
+	if _, err := c.Do(ctx, GetQuota{"a/b%2F?#"}); err != nil {
 		t.Error(err)
 	}
 	wantKind(t, change(ctx, c, SetDisabled{"a/b%2F?#", true}), mailbox.Cannot)
@@ -147,7 +147,7 @@ func testUsers(t *testing.T, c *Service) {
 			t.Error(err)
 		}
 	}
-	users, err := Do(ctx, c, ListUsers{})
+	users, err := c.Do(ctx, ListUsers{})
 	if err != nil || len(users) != 1 || !users[0].Disabled || !slices.Equal(users[0].Aliases, []string{"b"}) {
 		t.Errorf("%+v %v", users, err)
 	}
@@ -156,7 +156,7 @@ func testUsers(t *testing.T, c *Service) {
 	}
 	wantKind(t, change(ctx, c, SetPassword{User: "nobody", Password: "y"}), mailbox.NonExistent)
 	wantKind(t, change(ctx, c, RemoveUser{User: "b"}), mailbox.NonExistent)
-	if _, err := Do(ctx, c, NewUser{Name: "gone"}); err != nil {
+	if _, err := c.Do(ctx, NewUser{Name: "gone"}); err != nil {
 		t.Error(err)
 	}
 	if err := change(ctx, c, RemoveUser{User: "gone"}); err != nil {
@@ -169,18 +169,18 @@ func testQuota(t *testing.T, c *Service) {
 	if err := change(ctx, c, SetQuota{User: "alice@example.org", Limits: &mailbox.QuotaLimits{Storage: 1000, Messages: -1}}); err != nil {
 		t.Error(err)
 	}
-	q, err := Do(ctx, c, GetQuota{"b"})
+	q, err := c.Do(ctx, GetQuota{"b"})
 	if err != nil || q.Limits != (mailbox.QuotaLimits{Storage: 1000, Messages: -1}) || !q.Own {
 		t.Errorf("%+v %v", q, err)
 	}
 	if err := change(ctx, c, SetQuota{User: "alice@example.org", Limits: nil}); err != nil {
 		t.Error(err)
 	}
-	if q, err = Do(ctx, c, GetQuota{"b"}); err != nil || q.Own {
+	if q, err = c.Do(ctx, GetQuota{"b"}); err != nil || q.Own {
 		t.Errorf("%+v %v", q, err)
 	}
 	var reports []Recounted
-	if err := Each(ctx, c, Recount{Mend: true}, func(r Recounted) { reports = append(reports, r) }); err != nil || len(reports) != 2 {
+	if err := c.Each(ctx, Recount{Mend: true}, func(r Recounted) { reports = append(reports, r) }); err != nil || len(reports) != 2 {
 		t.Fatalf("%+v %v", reports, err)
 	}
 	if r := reports[0]; r.User != "alice@example.org" || r.Was != r.Is || r.Err != nil {
@@ -189,18 +189,18 @@ func testQuota(t *testing.T, c *Service) {
 	if sum := reports[1].Summary; sum == nil || *sum != (quota.Summary{Accounts: 1}) {
 		t.Errorf("summary %+v", sum)
 	}
-	err = Each(ctx, c, Recount{Users: []string{"nobody"}}, func(Recounted) {})
+	err = c.Each(ctx, Recount{Users: []string{"nobody"}}, func(Recounted) {})
 	wantKind(t, err, mailbox.NonExistent)
-	err = Each(ctx, c, CheckStore{}, func(f mailstore.Finding) { t.Errorf("%+v", f) })
+	err = c.Each(ctx, CheckStore{}, func(f mailstore.Finding) { t.Errorf("%+v", f) })
 	if err != nil {
 		t.Error(err)
 	}
-	_, err = Do(ctx, c, BackUp{Folder: "relative", Keep: 1})
+	_, err = c.Do(ctx, BackUp{Folder: "relative", Keep: 1})
 	wantKind(t, err, mailbox.Cannot)
-	wantKind(t, Each(ctx, c, MoveAccount{"alice@example.org", "x"}, nil), mailbox.Cannot) // a store without shards
-	_, err = Do(ctx, c, ShardOf{"b"})
+	wantKind(t, c.Each(ctx, MoveAccount{"alice@example.org", "x"}, nil), mailbox.Cannot) // a store without shards
+	_, err = c.Do(ctx, ShardOf{"b"})
 	wantKind(t, err, mailbox.Cannot)
-	if _, err := Do(ctx, c, BackUp{Folder: filepath.Join(t.TempDir(), "copy"), Keep: 1}); err != nil {
+	if _, err := c.Do(ctx, BackUp{Folder: filepath.Join(t.TempDir(), "copy"), Keep: 1}); err != nil {
 		t.Error(err)
 	}
 }
@@ -344,14 +344,14 @@ func TestCutOff(t *testing.T) {
 	c := dial(t, http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 		io.WriteString(w, `{"item":{"What":"x"}}`+"\n")
 	}))
-	if err := Each(t.Context(), c.Service, CheckStore{}, func(mailstore.Finding) {}); !errors.Is(err, errCutOff) {
+	if err := c.Service.Each(t.Context(), CheckStore{}, func(mailstore.Finding) {}); !errors.Is(err, errCutOff) {
 		t.Error(err)
 	}
 	c = dial(t, http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 		w.WriteHeader(http.StatusBadGateway)
 		io.WriteString(w, "<html>")
 	}))
-	if _, err := Do(t.Context(), c.Service, ListUsers{}); err == nil || !strings.Contains(err.Error(), "502") {
+	if _, err := c.Service.Do(t.Context(), ListUsers{}); err == nil || !strings.Contains(err.Error(), "502") {
 		t.Error(err)
 	}
 }

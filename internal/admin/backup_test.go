@@ -28,7 +28,7 @@ func TestUnknownRequest(t *testing.T) {
 		t.Fatal(err)
 	}
 	defer c.Close()
-	if _, err := Do(t.Context(), c.Service, ListUsers{}); mailbox.KindOf(err) != mailbox.Cannot || !strings.Contains(err.Error(), "restart the server") {
+	if _, err := c.Service.Do(t.Context(), ListUsers{}); mailbox.KindOf(err) != mailbox.Cannot || !strings.Contains(err.Error(), "restart the server") {
 		t.Errorf("an unknown request: %v", err)
 	}
 }

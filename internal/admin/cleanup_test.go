@@ -53,9 +53,9 @@ func TestPendingErasure(t *testing.T) {
 	must(err)
 	purge := func(step string, want int) {
 		t.Helper()
-		must(Each(ctx, s, MailWork{Do: MailPurge, User: "ada", Keys: "ALL"}, func(MailReport) {}))
+		must(s.Each(ctx, MailWork{Do: MailPurge, User: "ada", Keys: "ALL"}, func(MailReport) {}))
 		store.erasures = 0
-		if _, err := Do(ctx, s, Erase{IfPending: true}); err != store.err || store.erasures != want {
+		if _, err := s.Do(ctx, Erase{IfPending: true}); err != store.err || store.erasures != want {
 			t.Errorf("%s: %d erasures, want %d: %v", step, store.erasures, want, err)
 		}
 	}

@@ -52,7 +52,7 @@ func TestChangeEventsInOneShard(t *testing.T) {
 				t.Fatal(err)
 			}
 		}
-		if _, err := Do(t.Context(), s, ChangeEventGroup{Group: "crm", Paused: new(true)}); err != nil {
+		if _, err := s.Do(t.Context(), ChangeEventGroup{Group: "crm", Paused: new(true)}); err != nil {
 			t.Fatal(err)
 		}
 		if _, err := s.ChangeEvents(t.Context(), EventChange{Do: EventsResume, Shard: shard, DeadChoice: DeadChoice{Group: "crm"}}); err != nil {

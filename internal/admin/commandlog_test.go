@@ -18,7 +18,7 @@ import (
 func TestLogCommands(t *testing.T) {
 	s := newService(t)
 	for _, name := range []string{"alice", "bob"} {
-		if _, err := Do(t.Context(), s, NewUser{Name: name}); err != nil {
+		if _, err := s.Do(t.Context(), NewUser{Name: name}); err != nil {
 			t.Fatal(err)
 		}
 	}

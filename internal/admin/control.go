@@ -23,7 +23,7 @@ func DoThrough[Out any](c Opener, o Operation[Out]) (out Out, err error) {
 	if err != nil {
 		return out, err
 	}
-	return Do(ctx, service, o)
+	return service.Do(ctx, o)
 }
 
 // ChangeThrough carries out an operation without an answer.

@@ -80,7 +80,7 @@ func TestEventGroups(t *testing.T) {
 
 func groupsOf(t *testing.T, e *Service) (names []string, list []EventGroup) {
 	t.Helper()
-	if err := Each(t.Context(), e, ListEventGroups{}, func(g EventGroup) {
+	if err := e.Each(t.Context(), ListEventGroups{}, func(g EventGroup) {
 		names, list = append(names, g.Shard+" "+g.Name), append(list, g)
 	}); err != nil {
 		t.Fatal(err)
@@ -118,7 +118,7 @@ func testDead(t *testing.T, e *Service, first string, total int) {
 	ctx := t.Context()
 	list := func(group string, limit int) (n int) {
 		t.Helper()
-		if err := Each(ctx, e, ListDead{group, limit}, func(DeadEvent) { n++ }); err != nil {
+		if err := e.Each(ctx, ListDead{group, limit}, func(DeadEvent) { n++ }); err != nil {
 			t.Error(err)
 		}
 		return n
@@ -129,32 +129,32 @@ func testDead(t *testing.T, e *Service, first string, total int) {
 	if n := list("", 1); n != 1 {
 		t.Errorf("%d dead letters, want 1", n)
 	}
-	wantKind(t, Each(ctx, e, ListDead{"webhook:z", 1}, func(DeadEvent) {}), mailbox.NonExistent)
-	d, err := Do(ctx, e, GetDead{first})
+	wantKind(t, e.Each(ctx, ListDead{"webhook:z", 1}, func(DeadEvent) {}), mailbox.NonExistent)
+	d, err := e.Do(ctx, GetDead{first})
 	if err != nil || d.ID != first || d.Group != "webhook:a" || d.Attempts != 8 || d.Error != "no" || d.Due || d.Event.User != "ada" || d.Event.Kind != "account.credentials" {
 		t.Errorf("%+v %v", d, err)
 	}
 	for _, id := range []string{"99", "0", "-1", "x", "", "z:1", first + "0", strings.Repeat("9", 30)} {
-		_, err := Do(ctx, e, GetDead{id + " "})
+		_, err := e.Do(ctx, GetDead{id + " "})
 		wantKind(t, err, mailbox.NonExistent)
 	}
-	if n, err := Do(ctx, e, RedeliverDead{DeadChoice{ID: first}}); n != 1 || err != nil {
+	if n, err := e.Do(ctx, RedeliverDead{DeadChoice{ID: first}}); n != 1 || err != nil {
 		t.Error(n, err)
 	}
-	if d, err := Do(ctx, e, GetDead{first}); err != nil || !d.Due {
+	if d, err := e.Do(ctx, GetDead{first}); err != nil || !d.Due {
 		t.Errorf("%+v %v", d, err)
 	}
-	if n, err := Do(ctx, e, RedeliverDead{DeadChoice{}}); n != total || err != nil {
+	if n, err := e.Do(ctx, RedeliverDead{DeadChoice{}}); n != total || err != nil {
 		t.Error(n, err)
 	}
-	if n, err := Do(ctx, e, RemoveDead{DeadChoice{ID: first}}); n != 1 || err != nil {
+	if n, err := e.Do(ctx, RemoveDead{DeadChoice{ID: first}}); n != 1 || err != nil {
 		t.Error(n, err)
 	}
-	_, err = Do(ctx, e, RemoveDead{DeadChoice{ID: first}})
+	_, err = e.Do(ctx, RemoveDead{DeadChoice{ID: first}})
 	wantKind(t, err, mailbox.NonExistent)
-	_, err = Do(ctx, e, RemoveDead{DeadChoice{Group: "webhook:z"}})
+	_, err = e.Do(ctx, RemoveDead{DeadChoice{Group: "webhook:z"}})
 	wantKind(t, err, mailbox.NonExistent)
-	if n, err := Do(ctx, e, RemoveDead{DeadChoice{Group: "webhook:a"}}); n != max(0, total-2) || err != nil {
+	if n, err := e.Do(ctx, RemoveDead{DeadChoice{Group: "webhook:a"}}); n != max(0, total-2) || err != nil {
 		t.Error(n, err)
 	}
 }
@@ -173,10 +173,10 @@ func TestEventGroupsFail(t *testing.T) {
 	leave(t, one, "webhook:a", "ada")
 	s := &Service{Store: shards{one, []mailstore.GroupSource{{Name: "down", Groups: ailing{}}, {Name: "up", Groups: one}}}}
 	seen := 0
-	err := Each(t.Context(), dial(t, NewHandler(s)).Service, ListEventGroups{}, func(EventGroup) { seen++ })
+	err := dial(t, NewHandler(s)).Service.Each(t.Context(), ListEventGroups{}, func(EventGroup) { seen++ })
 	if seen != 1 || mailbox.KindOf(err) != mailbox.Unavailable || !strings.Contains(err.Error(), "shard down") {
 		t.Errorf("%d groups, %v", seen, err)
 	}
 	s = &Service{Store: shards{}}
-	wantKind(t, Each(t.Context(), s, ListEventGroups{}, nil), mailbox.Cannot)
+	wantKind(t, s.Each(t.Context(), ListEventGroups{}, nil), mailbox.Cannot)
 }

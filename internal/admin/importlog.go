@@ -29,7 +29,7 @@ func (o listImportParts) do(ctx context.Context, s *Service) ([]importlog.Part, 
 }
 
 func (m *mail) ImportParts(ctx context.Context, log string) ([]importlog.Part, error) {
-	return Do(ctx, m.s, listImportParts{m.account, log})
+	return m.s.Do(ctx, listImportParts{m.account, log})
 }
 
 type addImportPart struct {

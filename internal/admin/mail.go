@@ -28,7 +28,7 @@ func mailIn(store mailstore.Store) *mail { return &mail{s: &Service{Store: store
 
 // Mail gives access to a user's mail.
 func (s *Service) Mail(ctx context.Context, user string) (imapimport.Store, error) {
-	account, err := Do(ctx, s, accountOf{user})
+	account, err := s.Do(ctx, accountOf{user})
 	if err != nil {
 		return nil, err
 	}
@@ -79,7 +79,7 @@ func (o listInfo) do(ctx context.Context, s *Service) ([]mailstore.Info, error) 
 }
 
 func (m *mail) List(ctx context.Context) ([]mailstore.Info, error) {
-	return Do(ctx, m.s, listInfo{m.account})
+	return m.s.Do(ctx, listInfo{m.account})
 }
 
 type create struct {
@@ -92,7 +92,7 @@ func (o create) do(ctx context.Context, s *Service) (mailstore.Info, error) {
 }
 
 func (m *mail) Create(ctx context.Context, name string) (mailstore.Info, error) {
-	return Do(ctx, m.s, create{m.account, name})
+	return m.s.Do(ctx, create{m.account, name})
 }
 
 type createFor struct {
@@ -137,7 +137,7 @@ func (s *Service) releaseUses(ctx context.Context, account mailbox.AccountID, us
 
 // CreateFor creates a mailbox with a special use. A mailbox that has the use by its name loses it.
 func (m *mail) CreateFor(ctx context.Context, name string, use []imap.MailboxAttr) (mailstore.Info, error) {
-	return Do(ctx, m.s, createFor{m.account, name, use})
+	return m.s.Do(ctx, createFor{m.account, name, use})
 }
 
 type subscribe struct {
@@ -254,7 +254,7 @@ func (o changesSince) do(ctx context.Context, s *Service) (*mailbox.Change, erro
 // ChangesSince lets a repeated import read only the changed flags. The result is nil if the store
 // does not know the changes.
 func (m *mail) ChangesSince(ctx context.Context, box mailbox.ID, since mailbox.ModSeq) (*mailbox.Change, error) {
-	return Do(ctx, m.s, changesSince{box, since})
+	return m.s.Do(ctx, changesSince{box, since})
 }
 
 type remove struct {
@@ -318,18 +318,18 @@ func (o listRows) each(ctx context.Context, s *Service, report func(transfer.Row
 
 func (m *mail) Rows(ctx context.Context, box mailbox.ID, from imap.UID) iter.Seq2[transfer.Row, error] {
 	return func(yield func(transfer.Row, error) bool) {
-		if err := until(ctx, m.s, listRows{box, from}, func(row transfer.Row) bool { return yield(row, nil) }); err != nil {
+		if err := m.s.until(ctx, listRows{box, from}, func(row transfer.Row) bool { return yield(row, nil) }); err != nil {
 			yield(transfer.Row{}, err)
 		}
 	}
 }
 
 // until is like Each, but ends without an error when take returns false.
-func until[Item any](ctx context.Context, s *Service, o Report[Item], take func(Item) bool) error {
+func (s *Service) until[Item any](ctx context.Context, o Report[Item], take func(Item) bool) error {
 	ctx, stop := context.WithCancel(ctx)
 	defer stop()
 	ended := false
-	err := Each(ctx, s, o, func(item Item) {
+	err := s.Each(ctx, o, func(item Item) {
 		if !ended && !take(item) {
 			ended = true
 			stop()

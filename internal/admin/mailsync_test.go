@@ -16,7 +16,7 @@ func TestMailSync(t *testing.T) {
 	for name, c := range map[string]*Service{"service": s, "client": dial(t, NewHandler(s)).Service} {
 		t.Run(name, func(t *testing.T) {
 			ctx := t.Context()
-			if _, err := Do(ctx, c, NewUser{Name: name}); err != nil {
+			if _, err := c.Do(ctx, NewUser{Name: name}); err != nil {
 				t.Fatal(err)
 			}
 			store, err := c.Mail(ctx, name)

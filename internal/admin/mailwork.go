@@ -239,7 +239,7 @@ type MailWorks interface {
 
 // WorkOnMail implements MailWorks.
 func (s *Service) WorkOnMail(ctx context.Context, w MailWork, report func(MailReport)) error {
-	return Each(ctx, s, w, report)
+	return s.Each(ctx, w, report)
 }
 
 // Message opens a message in the mailbox with the BoxID of a MailReport.

@@ -33,9 +33,9 @@ func TestOffers(t *testing.T) {
 	}
 	check := func(want string) {
 		t.Helper()
-		offers, err := Do(ctx, s, ListOffers{"bob@b.example"})
+		offers, err := s.Do(ctx, ListOffers{"bob@b.example"})
 		must(err)
-		rights, err := Do(ctx, s, ListRights{"alice@a.example"})
+		rights, err := s.Do(ctx, ListRights{"alice@a.example"})
 		must(err)
 		if got := fmt.Sprint(offers, rights); got != want {
 			t.Errorf("offers and rights are %s, want %s", got, want)

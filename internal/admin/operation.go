@@ -36,7 +36,7 @@ type Report[Item any] interface {
 type None struct{}
 
 // Do carries out an operation. Errors carry a mailbox.Kind.
-func Do[Out any](ctx context.Context, s *Service, o Operation[Out]) (Out, error) {
+func (s *Service) Do[Out any](ctx context.Context, o Operation[Out]) (Out, error) {
 	if s.server == nil {
 		return o.do(ctx, s)
 	}
@@ -51,7 +51,7 @@ func Do[Out any](ctx context.Context, s *Service, o Operation[Out]) (Out, error)
 }
 
 // Each carries out an operation and passes its results to report, one call at a time.
-func Each[Item any](ctx context.Context, s *Service, o Report[Item], report func(Item)) error {
+func (s *Service) Each[Item any](ctx context.Context, o Report[Item], report func(Item)) error {
 	if s.server == nil {
 		return o.each(ctx, s, report)
 	}
@@ -268,6 +268,6 @@ var (
 
 // change carries out an operation without an answer.
 func change(ctx context.Context, s *Service, o Operation[None]) error {
-	_, err := Do(ctx, s, o)
+	_, err := s.Do(ctx, o)
 	return err
 }

@@ -10,23 +10,23 @@ import (
 // changes stay.
 func TestQuotaChanges(t *testing.T) {
 	s := dial(t, NewHandler(newService(t))).Service
-	if _, err := Do(t.Context(), s, NewUser{Name: "alice", Password: "a long password"}); err != nil {
+	if _, err := s.Do(t.Context(), NewUser{Name: "alice", Password: "a long password"}); err != nil {
 		t.Fatal(err)
 	}
 	for _, l := range []mailbox.QuotaLimits{{Storage: 1000, Messages: KeepLimit, Mailboxes: KeepLimit}, {Storage: KeepLimit, Messages: 7, Mailboxes: KeepLimit}} {
 		stale := l.Over(mailbox.Unlimited)
-		if _, err := Do(t.Context(), s, SetQuota{User: "alice", Limits: &stale, Changes: &l}); err != nil {
+		if _, err := s.Do(t.Context(), SetQuota{User: "alice", Limits: &stale, Changes: &l}); err != nil {
 			t.Fatal(err)
 		}
-		if _, err := Do(t.Context(), s, SetSharedQuota{Name: "@family", SharedQuotaChange: SharedQuotaChange{Limits: &stale, Each: &stale}, Changes: &l, EachChanges: &l}); err != nil {
+		if _, err := s.Do(t.Context(), SetSharedQuota{Name: "@family", SharedQuotaChange: SharedQuotaChange{Limits: &stale, Each: &stale}, Changes: &l, EachChanges: &l}); err != nil {
 			t.Fatal(err)
 		}
 	}
 	want := mailbox.QuotaLimits{Storage: 1000, Messages: 7}
-	if q, err := Do(t.Context(), s, GetQuota{User: "alice"}); err != nil || q.Limits != want {
+	if q, err := s.Do(t.Context(), GetQuota{User: "alice"}); err != nil || q.Limits != want {
 		t.Errorf("own limits: %+v, %v", q, err)
 	}
-	if list, err := Do(t.Context(), s, ListSharedQuotas{}); err != nil || len(list) != 1 || list[0].Limits != want || *list[0].Each != want {
+	if list, err := s.Do(t.Context(), ListSharedQuotas{}); err != nil || len(list) != 1 || list[0].Limits != want || *list[0].Each != want {
 		t.Errorf("shared limits: %+v, %v", list, err)
 	}
 }
@@ -52,7 +52,7 @@ func TestCopyDomainQuota(t *testing.T) {
 
 // TestRecountOfEmptyName: an unset variable in a script must not select all users.
 func TestRecountOfEmptyName(t *testing.T) {
-	if err := Each(t.Context(), newService(t), Recount{Users: []string{""}, Mend: true}, func(Recounted) {}); err == nil {
+	if err := newService(t).Each(t.Context(), Recount{Users: []string{""}, Mend: true}, func(Recounted) {}); err == nil {
 		t.Error("the empty name was accepted")
 	}
 }

@@ -49,7 +49,7 @@ func TestRestoreUserFromDamagedBackup(t *testing.T) {
 
 	s := newService(t)
 	s.OpenBackup = func(context.Context, string, time.Time) (mailstore.Store, error) { return damagedBackup{backup}, nil }
-	_, err = Do(ctx, s, RestoreUserFrom{"/backup", time.Time{}, "ada", ""})
+	_, err = s.Do(ctx, RestoreUserFrom{"/backup", time.Time{}, "ada", ""})
 	if mailbox.KindOf(err) != mailbox.Corrupt || !strings.Contains(err.Error(), `mailbox "INBOX", UID 2`) {
 		t.Errorf("restore: %v", err)
 	}
@@ -91,7 +91,7 @@ func TestRestoreUserSharedQuotas(t *testing.T) {
 	must(s.Store.SetSharedQuota(ctx, "@family", mailbox.SharedQuotaChange{}))
 	must(s.Store.SetSharedQuota(ctx, "@others", mailbox.SharedQuotaChange{}))
 	s.OpenBackup = func(context.Context, string, time.Time) (mailstore.Store, error) { return damagedBackup{backup}, nil }
-	_, err = Do(ctx, s, RestoreUserFrom{Folder: "/backup", User: "ada"})
+	_, err = s.Do(ctx, RestoreUserFrom{Folder: "/backup", User: "ada"})
 	must(err)
 	u, err = s.Store.User(ctx, "ada")
 	must(err)
@@ -119,7 +119,7 @@ func TestRestoreUserWithDamagedQuota(t *testing.T) {
 	s.OpenBackup = func(context.Context, string, time.Time) (mailstore.Store, error) {
 		return quotalessBackup{damagedBackup{backup}}, nil
 	}
-	_, err := Do(ctx, s, RestoreUserFrom{Folder: "/backup", User: "ada"})
+	_, err := s.Do(ctx, RestoreUserFrom{Folder: "/backup", User: "ada"})
 	if mailbox.KindOf(err) != mailbox.Corrupt {
 		t.Errorf("restore: %v", err)
 	}
@@ -156,7 +156,7 @@ func TestRestoreUserKeepsPrivateSeen(t *testing.T) {
 
 	s := newService(t)
 	s.OpenBackup = func(context.Context, string, time.Time) (mailstore.Store, error) { return damagedBackup{backup}, nil }
-	_, err = Do(ctx, s, RestoreUserFrom{Folder: "/backup", User: "ada"})
+	_, err = s.Do(ctx, RestoreUserFrom{Folder: "/backup", User: "ada"})
 	must(err)
 	u, err = s.Store.User(ctx, "ada")
 	must(err)

@@ -54,7 +54,7 @@ func TestRestoreUserResumes(t *testing.T) {
 	s.OpenBackup = func(context.Context, string, time.Time) (mailstore.Store, error) { return backup, nil }
 	restore := func(ctx context.Context, as string, want mailbox.Kind, text string) {
 		t.Helper()
-		_, err := Do(ctx, s, RestoreUserFrom{Folder: "/backup", User: "ada", As: as})
+		_, err := s.Do(ctx, RestoreUserFrom{Folder: "/backup", User: "ada", As: as})
 		if mailbox.KindOf(err) != want || err == nil || !strings.Contains(err.Error(), text) {
 			t.Fatalf("restore as %s: %v, want kind %v and %q", as, err, want, text)
 		}
@@ -96,7 +96,7 @@ func TestRestoreUserResumes(t *testing.T) {
 	}
 
 	// A complete user is never continued.
-	_, err = Do(ctx, s, SetDisabled{User: "ada", Disabled: true})
+	_, err = s.Do(ctx, SetDisabled{User: "ada", Disabled: true})
 	must(err)
 	restore(ctx, "ada", mailbox.AlreadyExists, "")
 

@@ -25,14 +25,14 @@ type step func(context.Context, *Service) error
 
 func stepOf[Out any](o Operation[Out]) step {
 	return func(ctx context.Context, s *Service) error {
-		_, err := Do(ctx, s, o)
+		_, err := s.Do(ctx, o)
 		return err
 	}
 }
 
 func mustDo[Out any](t *testing.T, s *Service, o Operation[Out]) Out {
 	t.Helper()
-	out, err := Do(t.Context(), s, o)
+	out, err := s.Do(t.Context(), o)
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -86,7 +86,7 @@ func TestEachWayReleasesNames(t *testing.T) {
 				t.Fatal(err)
 			}
 			s.ScriptNodes = scriptsOn(nil)
-			_, err := Do(t.Context(), s, NewUser{Name: row.name})
+			_, err := s.Do(t.Context(), NewUser{Name: row.name})
 			if !hasCode(err, CodeScriptsLeft) {
 				t.Errorf("while the node is down: got %v", err)
 			}
@@ -152,7 +152,7 @@ func TestScriptsOfPresentUsersStay(t *testing.T) {
 	mustDo(t, s, NewUser{Name: leaver})
 	mustDo(t, s, RenameUser{User: leaver, To: stayer})
 	mustDo(t, s, RenameUser{User: stayer, To: leaver})
-	_, err := Do(t.Context(), s, NewUser{Name: leaver})
+	_, err := s.Do(t.Context(), NewUser{Name: leaver})
 	if mailbox.KindOf(err) != mailbox.AlreadyExists {
 		t.Errorf("adding the user again: got %v", err)
 	}
@@ -174,7 +174,7 @@ func TestUnreachableScripts(t *testing.T) {
 	}
 	mustDo(t, s, NewUser{Name: leaver})
 	mustDo(t, s, RemoveUser{User: leaver})
-	_, err := Do(t.Context(), s, NewUser{Name: leaver})
+	_, err := s.Do(t.Context(), NewUser{Name: leaver})
 	if !hasCode(err, CodeScriptsLeft) {
 		t.Errorf("got %v", err)
 	}

@@ -86,7 +86,7 @@ func (o LeftScripts) do(ctx context.Context, s *Service) (map[string]string, err
 // SetAsideScripts moves the scripts of all LeftScripts in dir, and so frees their names. It also works
 // with the Service of a Client, which may have more rights than the server.
 func (s *Service) SetAsideScripts(ctx context.Context, dir *sievescripts.Dir) error {
-	left, err := Do(ctx, s, LeftScripts{})
+	left, err := s.Do(ctx, LeftScripts{})
 	if mailbox.KindOf(err) == mailbox.Cannot { // the server has no store
 		return nil
 	}
@@ -114,7 +114,7 @@ func (s *Service) setAside(ctx context.Context, dir *sievescripts.Dir, left map[
 	vacant := make(map[string]string)
 	settled := make(map[string]string)
 	for name, origin := range left {
-		holder, err := Do(ctx, s, Origin{User: name})
+		holder, err := s.Do(ctx, Origin{User: name})
 		kind := mailbox.KindOf(err)
 		switch {
 		case kind == mailbox.NonExistent, kind == mailbox.Cannot: // Cannot: the name is no longer valid
@@ -134,7 +134,7 @@ func (s *Service) setAside(ctx context.Context, dir *sievescripts.Dir, left map[
 			return &unmovedError{dir.Root, err}
 		}
 	}
-	_, err := Do(ctx, s, LeftScripts{Remove: slices.Collect(maps.Keys(settled)), Expected: settled})
+	_, err := s.Do(ctx, LeftScripts{Remove: slices.Collect(maps.Keys(settled)), Expected: settled})
 	return err
 }
 

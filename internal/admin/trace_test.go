@@ -16,7 +16,7 @@ func (f tracerFunc) Trace(_ context.Context, spec tracing.Spec, _ func(tracing.L
 
 func TestTrace(t *testing.T) {
 	s := newService(t)
-	trace := func(o Trace) error { return Each(t.Context(), s, o, func(tracing.Line) {}) }
+	trace := func(o Trace) error { return s.Each(t.Context(), o, func(tracing.Line) {}) }
 	wantKind(t, trace(Trace{User: "ada", Duration: time.Minute}), mailbox.Cannot) // no server is running
 
 	var got tracing.Spec
@@ -32,7 +32,7 @@ func TestTrace(t *testing.T) {
 		wantKind(t, trace(o), mailbox.Cannot)
 	}
 
-	if _, err := Do(t.Context(), s, NewUser{Name: "ada", Password: "x", Aliases: []string{"countess"}}); err != nil {
+	if _, err := s.Do(t.Context(), NewUser{Name: "ada", Password: "x", Aliases: []string{"countess"}}); err != nil {
 		t.Fatal(err)
 	}
 	err := trace(Trace{User: "Countess", Address: "192.0.2.7", Duration: time.Minute})
@@ -42,5 +42,5 @@ func TestTrace(t *testing.T) {
 
 	ctx, stop := context.WithCancel(t.Context())
 	s.Tracer = tracerFunc(func(tracing.Spec) { stop() })
-	wantKind(t, Each(ctx, s, Trace{User: "ada", Duration: time.Minute}, func(tracing.Line) {}), mailbox.Unavailable)
+	wantKind(t, s.Each(ctx, Trace{User: "ada", Duration: time.Minute}, func(tracing.Line) {}), mailbox.Unavailable)
 }

@@ -274,14 +274,14 @@ func (m *model) changeLookup(user string) {
 func (m *model) loseAccount(user string) {
 	const otherName = "nobody@local.invalid" // is in proxy.local
 	rename := func(from, to string) error {
-		_, err := admin.Do(m.t.Context(), m.front.Admin(), admin.RenameUser{User: from, Renaming: admin.Renaming{To: to}})
+		_, err := m.front.Admin().Do(m.t.Context(), admin.RenameUser{User: from, Renaming: admin.Renaming{To: to}})
 		return err
 	}
 	removes := m.r.IntN(2) == 0
 	m.t.Logf("%s is missing; removed: %t", user, removes)
 	var err error
 	if removes {
-		_, err = admin.Do(m.t.Context(), m.front.Admin(), admin.RemoveUser{User: user})
+		_, err = m.front.Admin().Do(m.t.Context(), admin.RemoveUser{User: user})
 	} else {
 		err = rename(user, otherName)
 	}
@@ -293,7 +293,7 @@ func (m *model) loseAccount(user string) {
 		}
 	}
 	if removes {
-		_, err = admin.Do(m.t.Context(), m.front.Admin(), admin.RestoreUser{User: user})
+		_, err = m.front.Admin().Do(m.t.Context(), admin.RestoreUser{User: user})
 	} else {
 		err = rename(otherName, user)
 	}

@@ -92,12 +92,12 @@ func newNamesLab(t *testing.T) *lab {
 		var err error
 		switch u.inStore {
 		case "removed":
-			_, err = admin.Do(t.Context(), l.front.Admin(), admin.RemoveUser{User: u.address})
+			_, err = l.front.Admin().Do(t.Context(), admin.RemoveUser{User: u.address})
 		case "renamed":
 			to := strings.Replace(u.address, "@example.org", "@local.example", 1)
-			_, err = admin.Do(t.Context(), l.front.Admin(), admin.RenameUser{User: u.address, Renaming: admin.Renaming{To: to}})
+			_, err = l.front.Admin().Do(t.Context(), admin.RenameUser{User: u.address, Renaming: admin.Renaming{To: to}})
 		case "disabled":
-			_, err = admin.Do(t.Context(), l.front.Admin(), admin.SetDisabled{User: u.address, Disabled: true})
+			_, err = l.front.Admin().Do(t.Context(), admin.SetDisabled{User: u.address, Disabled: true})
 		}
 		must(t, err)
 	}

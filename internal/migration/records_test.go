@@ -16,7 +16,7 @@ import (
 
 func (l *lab) records() (list []migrationplan.Record) {
 	l.t.Helper()
-	must(l.t, admin.Each(l.t.Context(), l.front.Admin(), admin.ListMigrations{}, func(r migrationplan.Record) { list = append(list, r) }))
+	must(l.t, l.front.Admin().Each(l.t.Context(), admin.ListMigrations{}, func(r migrationplan.Record) { list = append(list, r) }))
 	return list
 }
 
@@ -27,7 +27,7 @@ func (l *lab) wantRecords(want ...string) {
 	for _, r := range l.records() {
 		got = append(got, r.User+" "+r.Place+" "+r.State)
 	}
-	count, err := admin.Do(l.t.Context(), l.front.Admin(), admin.CountMigrations{})
+	count, err := l.front.Admin().Do(l.t.Context(), admin.CountMigrations{})
 	if err != nil || !slices.Equal(got, want) || count.Total != len(want) {
 		l.t.Fatalf("got the records %q, the count %+v and %v, want %q", got, count, err, want)
 	}
@@ -129,7 +129,7 @@ func TestAnyAttemptCanBeGivenUp(t *testing.T) {
 func (l *lab) wantConflict(user string, places ...string) {
 	l.t.Helper()
 	l.wantProblems(user, status.MigrationConflict)
-	summary, err := admin.Do(l.t.Context(), l.front.Admin(), admin.GetStatus{})
+	summary, err := l.front.Admin().Do(l.t.Context(), admin.GetStatus{})
 	must(l.t, err)
 	text, err := json.Marshal(summary.Problems)
 	must(l.t, err)

@@ -113,14 +113,14 @@ func (s *site) writeLookup(hosts map[string]string) string {
 
 func (s *site) addUser(name string) {
 	s.t.Helper()
-	_, err := admin.Do(s.t.Context(), s.Admin(), admin.NewUser{Name: name, Password: password, Admin: name == master})
+	_, err := s.Admin().Do(s.t.Context(), admin.NewUser{Name: name, Password: password, Admin: name == master})
 	must(s.t, err)
 }
 
 // replaceUser gives a user a new account.
 func (s *site) replaceUser(name string) {
 	s.t.Helper()
-	_, err := admin.Do(s.t.Context(), s.Admin(), admin.RemoveUser{User: name})
+	_, err := s.Admin().Do(s.t.Context(), admin.RemoveUser{User: name})
 	must(s.t, err)
 	s.addUser(name)
 }
@@ -184,7 +184,7 @@ func (s *site) deliver(to, text string) error {
 func (s *site) problemsOf(user string) (kinds []status.Kind) {
 	s.t.Helper()
 	_, _ = s.subjects(user, mailbox.Inbox) // a login waits until the node has read its store's notes
-	summary, err := admin.Do(s.t.Context(), s.Admin(), admin.GetStatus{})
+	summary, err := s.Admin().Do(s.t.Context(), admin.GetStatus{})
 	must(s.t, err)
 	for _, p := range summary.Problems {
 		if strings.HasPrefix(string(p.Kind), "migration") && slices.Contains(p.Users, user) {

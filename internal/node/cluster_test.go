@@ -47,7 +47,7 @@ func TestDeadLetters(t *testing.T) {
 		if err := gossip.SendToAddress(memberlist.Address{Addr: n.member.GossipAddress().String()}, []byte("\x01mrubbish")); err != nil {
 			t.Fatal(err)
 		}
-		status, err := admin.Do(t.Context(), n.admin, admin.GetCluster{})
+		status, err := n.admin.Do(t.Context(), admin.GetCluster{})
 		if err != nil {
 			t.Fatal(err)
 		}

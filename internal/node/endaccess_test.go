@@ -133,7 +133,7 @@ func (c heldCredentials) working() string {
 	add("issued-app-password", c.opensIMAP(c.issuedByCLI))
 	add("token", c.passesSASL(auth.XOAuth2, fmt.Sprintf("user=%s\x01auth=Bearer %[1]s\x01\x01", c.user)))
 	add("certificate", c.passesSASL(sasl.External, ""))
-	devices, _ := admin.Do(c.site.t.Context(), c.site.Admin(), admin.ListDevices{User: c.user}) // the user may be removed
+	devices, _ := c.site.Admin().Do(c.site.t.Context(), admin.ListDevices{User: c.user}) // the user may be removed
 	add("phone", len(devices) == 1 && devices[0].Suspended == "")
 	return strings.Join(kinds, " ")
 }
@@ -166,7 +166,7 @@ func TestLockOfSourceUser(t *testing.T) {
 	s.start(s.configure(sourceKeys("passwd-file", `file = "staff"`)+"\nauth.throttle = false\nauth.admin_login = true"), Options{})
 	administer(s, admin.NewUser{Name: "root", Password: "root", Admin: true})
 	for name, text := range map[string]string{"info": "alias of ada@example.org", "nobody": "no source knows"} {
-		_, err := admin.Do(t.Context(), s.Admin(), admin.LockUser{User: name})
+		_, err := s.Admin().Do(t.Context(), admin.LockUser{User: name})
 		s.fails(err, text)
 	}
 	if !administer(s, admin.LockUser{User: "ada"}).Created {
@@ -180,7 +180,7 @@ func TestLockOfSourceUser(t *testing.T) {
 	}
 	_, err := s.findRecipient(t.Context(), "ada@example.org")
 	s.must(err)
-	_, err = admin.Do(t.Context(), s.Admin(), admin.SetPassword{User: "ada", Password: "second"})
+	_, err = s.Admin().Do(t.Context(), admin.SetPassword{User: "ada", Password: "second"})
 	s.fails(err, "--override-source")
 	administer(s, admin.SetDisabled{User: "ada"})
 	if s.logInByIMAP("ada", "first") == nil {

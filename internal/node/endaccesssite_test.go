@@ -25,7 +25,7 @@ type directory struct {
 
 func storeDirectory(s *testSite) directory {
 	set := func(user, password string) {
-		_, err := admin.Do(s.t.Context(), s.Admin(), admin.SetPassword{User: user, Password: password})
+		_, err := s.Admin().Do(s.t.Context(), admin.SetPassword{User: user, Password: password})
 		if err != nil {
 			administer(s, admin.NewUser{Name: user, Password: password})
 		}

@@ -68,7 +68,7 @@ func expungeFrom(ctx context.Context, s *admin.Service, box config.Mailbox, now 
 	} else {
 		w.Mailbox = box.Name
 	}
-	failed := admin.Each(ctx, s, w, func(r admin.MailReport) {
+	failed := s.Each(ctx, w, func(r admin.MailReport) {
 		deleted += r.Count
 		if r.Error != "" && err == nil {
 			err = &mailbox.Error{Op: "expunge " + r.User + " " + r.Mailbox, Text: r.Error}

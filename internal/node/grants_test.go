@@ -82,7 +82,7 @@ client_id = "id"
 
 func operate[Out any](b *bridge, o admin.Operation[Out]) Out {
 	b.t.Helper()
-	out, err := admin.Do(b.t.Context(), b.admin, o)
+	out, err := b.admin.Do(b.t.Context(), o)
 	if err != nil {
 		b.t.Fatal(err)
 	}
@@ -281,7 +281,7 @@ func TestBridgeRefusals(t *testing.T) {
 	b.cloud.set(func() {
 		b.cloud.overrides = map[string]string{"imap": "OK AUTHENTICATE completed.", "pop3": "-ERR", "smtp": disabled}
 	})
-	_, err := admin.Do(t.Context(), b.admin, admin.PutGrant{User: "sales@example.org", Delegate: bridgedUser})
+	_, err := b.admin.Do(t.Context(), admin.PutGrant{User: "sales@example.org", Delegate: bridgedUser})
 	if err == nil || !strings.Contains(err.Error(), "needs full access") {
 		t.Errorf("a delegate without access: %v", err)
 	}
@@ -346,25 +346,25 @@ func TestBridgeForTenant(t *testing.T) {
 		admin.SetQuota{User: bridgedUser},
 		admin.SetAliases{User: bridgedUser, Aliases: []string{"other@example.org"}},
 	} {
-		if _, err := admin.Do(t.Context(), b.admin, o); mailbox.KindOf(err) != mailbox.Cannot {
+		if _, err := b.admin.Do(t.Context(), o); mailbox.KindOf(err) != mailbox.Cannot {
 			t.Errorf("%T: %v", o, err)
 		}
 	}
 	for from, to := range map[string]string{bridgedUser: "sales@example.org", "local@example.net": "sales@example.org"} {
-		_, err := admin.Do(t.Context(), b.admin, admin.RenameUser{User: from, Renaming: admin.Renaming{To: to}})
+		_, err := b.admin.Do(t.Context(), admin.RenameUser{User: from, Renaming: admin.Renaming{To: to}})
 		if mailbox.KindOf(err) != mailbox.Cannot {
 			t.Errorf("rename %s: %v", from, err)
 		}
 	}
-	_, err := admin.Do(t.Context(), b.admin, admin.AddAppPassword{User: "*@example.org", AppPassword: mailbox.AppPassword{Name: "all"}})
+	_, err := b.admin.Do(t.Context(), admin.AddAppPassword{User: "*@example.org", AppPassword: mailbox.AppPassword{Name: "all"}})
 	if mailbox.KindOf(err) != mailbox.Cannot {
 		t.Errorf("a password for a pattern: %v", err)
 	}
-	_, err = admin.Do(t.Context(), b.admin, admin.RenameDomain{User: "@example.net", Renaming: admin.Renaming{To: "@example.org"}})
+	_, err = b.admin.Do(t.Context(), admin.RenameDomain{User: "@example.net", Renaming: admin.Renaming{To: "@example.org"}})
 	if mailbox.KindOf(err) != mailbox.Cannot {
 		t.Errorf("rename the domain: %v", err)
 	}
-	if _, err := admin.Do(t.Context(), b.admin, admin.ListMailboxes{User: bridgedUser}); mailbox.KindOf(err) != mailbox.Cannot {
+	if _, err := b.admin.Do(t.Context(), admin.ListMailboxes{User: bridgedUser}); mailbox.KindOf(err) != mailbox.Cannot {
 		t.Errorf("mailboxes: %v", err)
 	}
 	if err := b.admin.Delivery.Deliver(t.Context(), bridgedUser, "", strings.NewReader("Subject: x\r\n\r\n")); err == nil {

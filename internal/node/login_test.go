@@ -147,7 +147,7 @@ func TestHashesAreRenewed(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	_, err = admin.Do(t.Context(), service, admin.NewUser{Name: "alice", Password: password})
+	_, err = service.Do(t.Context(), admin.NewUser{Name: "alice", Password: password})
 	if err := errors.Join(err, service.Close()); err != nil {
 		t.Fatal(err)
 	}

@@ -65,7 +65,7 @@ func (r *reservation) step(action string, limit time.Duration) error {
 }
 
 func (s *testSite) addMigrant(name string, aliases ...string) {
-	_, err := admin.Do(s.t.Context(), s.admin, admin.NewUser{Name: name, Password: "correct horse", Aliases: aliases})
+	_, err := s.admin.Do(s.t.Context(), admin.NewUser{Name: name, Password: "correct horse", Aliases: aliases})
 	s.must(err)
 }
 
@@ -120,12 +120,12 @@ func TestUnfinishedMigrantKeepsName(t *testing.T) {
 	r := s.mustReserve(migrant, placement.LocalName)
 	s.must(r.step(migrationplan.Claim, 0))
 	r.end()
-	_, err := admin.Do(t.Context(), s.admin, admin.RemoveUser{User: migrant})
+	_, err := s.admin.Do(t.Context(), admin.RemoveUser{User: migrant})
 	s.must(err)
 
-	_, err = admin.Do(t.Context(), s.admin, admin.RestoreUser{User: migrant, As: "other@example.org"})
+	_, err = s.admin.Do(t.Context(), admin.RestoreUser{User: migrant, As: "other@example.org"})
 	s.fails(err, "is unfinished")
-	_, err = admin.Do(t.Context(), s.admin, admin.RestoreUser{User: migrant})
+	_, err = s.admin.Do(t.Context(), admin.RestoreUser{User: migrant})
 	s.must(err)
 }
 
@@ -162,7 +162,7 @@ func TestLeftStore(t *testing.T) {
 	r.end()
 	_, err = s.auth.Authenticate(t.Context(), netip.Addr{}, login)
 	s.fails(err, "connect to backend")
-	_, err = admin.Do(t.Context(), s.admin, admin.MoveToServer{User: user})
+	_, err = s.admin.Do(t.Context(), admin.MoveToServer{User: user})
 	s.fails(err, "would lose all mail")
 	s.stop()
 
@@ -179,7 +179,7 @@ func TestMissingMigrantWithoutServer(t *testing.T) {
 	s.addMigrant(migrant)
 	_, err := s.migrations.Override(t.Context(), migrant, placement.LocalName)
 	s.must(err)
-	_, err = admin.Do(t.Context(), s.admin, admin.RemoveUser{User: migrant})
+	_, err = s.admin.Do(t.Context(), admin.RemoveUser{User: migrant})
 	s.must(err)
 	s.stop()
 

@@ -102,7 +102,7 @@ func TestStoredNamesPass(t *testing.T) {
 	s.must(err)
 	administer(s, admin.SetAliases{User: odd, Aliases: []string{oddAlias, "info"}})
 	administer(s, admin.RemoveUser{User: odd})
-	_, err = admin.Do(ctx, s.Admin(), admin.RestoreUser{User: odd, As: "dept:bob"})
+	_, err = s.Admin().Do(ctx, admin.RestoreUser{User: odd, As: "dept:bob"})
 	s.fails(err, "cannot receive mail")
 	administer(s, admin.RestoreUser{User: odd})
 	administer(s, admin.RenameDomain{User: "@example.org", Renaming: admin.Renaming{To: "@example.com"}})

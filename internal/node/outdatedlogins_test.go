@@ -102,10 +102,10 @@ func TestLockCountsAllProtocols(t *testing.T) {
 	s, logIn := passthroughNode(t)
 	logIn("own password")
 	logIn("own password")
-	if _, err := admin.Do(t.Context(), s.Admin(), admin.LockUser{User: "ada"}); err != nil {
+	if _, err := s.Admin().Do(t.Context(), admin.LockUser{User: "ada"}); err != nil {
 		t.Fatal(err)
 	}
-	ended, err := admin.Do(t.Context(), s.Admin(), admin.CountLoggedOut{User: "ada"})
+	ended, err := s.Admin().Do(t.Context(), admin.CountLoggedOut{User: "ada"})
 	if err != nil || ended.Connections != 2 {
 		t.Errorf("%+v, %v", ended, err)
 	}

@@ -48,7 +48,7 @@ func TestWaitingDrain(t *testing.T) {
 	hold.Release()
 	s.setServerState(a, serverUp)
 
-	wait, err := admin.Do(t.Context(), s.Admin(), admin.GetDrainWait{Server: b})
+	wait, err := s.Admin().Do(t.Context(), admin.GetDrainWait{Server: b})
 	if err != nil || wait.Seconds < 100 || wait.Vacated != "mail/"+a {
 		t.Errorf("got %+v, %v", wait, err)
 	}

@@ -67,7 +67,7 @@ func (p *sitePair) writeSource(lines string) {
 // administer carries out an operation on a node.
 func administer[T any](s *testSite, o admin.Operation[T]) T {
 	s.t.Helper()
-	answer, err := admin.Do(s.t.Context(), s.Admin(), o)
+	answer, err := s.Admin().Do(s.t.Context(), o)
 	s.must(err)
 	return answer
 }

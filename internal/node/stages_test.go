@@ -166,11 +166,11 @@ func TestSlowLoginInTheThrottle(t *testing.T) {
 	addUsers(t, s, "ada")
 	imapSession(t, s, "LOGIN ada wrong-password")
 	imapSession(t, s, "LOGIN ada right-password")
-	summary, err := admin.Do(t.Context(), s.admin, admin.GetStatus{})
+	summary, err := s.admin.Do(t.Context(), admin.GetStatus{})
 	if got := fmt.Sprint(summary.Notes); err != nil || !strings.Contains(got, "1 slow login") || !strings.Contains(got, "auth.throttle_exempt") {
 		t.Errorf("got the notes %s and the error %v, want a slow login with auth.throttle_exempt", got, err)
 	}
-	report, err := admin.Do(t.Context(), s.admin, admin.ReportUser{User: "ada"})
+	report, err := s.admin.Do(t.Context(), admin.ReportUser{User: "ada"})
 	if err != nil || len(report.SlowLogins) != 1 || !strings.Contains(fmt.Sprint(report.Problems), "auth.throttle_exempt") {
 		t.Errorf("got %+v and the error %v, want a slow login with auth.throttle_exempt", report, err)
 	}
@@ -195,14 +195,14 @@ func TestStatusOfUpstreamThatLeadsBack(t *testing.T) {
 	inFront := runningNode(t, upstream("other"))
 
 	for s, want := range map[*Server]bool{looping: true, inFront: false} {
-		summary, err := admin.Do(t.Context(), s.admin, admin.GetStatus{})
+		summary, err := s.admin.Do(t.Context(), admin.GetStatus{})
 		if err != nil || strings.Contains(fmt.Sprint(summary.Problems), "is this node itself") != want {
 			t.Errorf("want a loop: %v; got %v, %v", want, summary.Problems, err)
 		}
 	}
 
 	imapSession(t, looping, "LOGIN ada secret")
-	report, err := admin.Do(t.Context(), looping.admin, admin.ReportUser{User: "ada"})
+	report, err := looping.admin.Do(t.Context(), admin.ReportUser{User: "ada"})
 	if got := fmt.Sprintf("%+v", report); err != nil || !strings.Contains(got, balancer.Addr().String()+" leads back to the nodes") {
 		t.Errorf("got %s and the error %v, want a login that is refused at the first node", got, err)
 	}

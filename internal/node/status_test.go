@@ -24,7 +24,7 @@ import (
 
 func problemsOf(t *testing.T, s *Server) string {
 	t.Helper()
-	summary, err := admin.Do(t.Context(), s.admin, admin.GetStatus{})
+	summary, err := s.admin.Do(t.Context(), admin.GetStatus{})
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -63,7 +63,7 @@ secret = "whsec_MDEyMzQ1Njc4OTAxMjM0NTY3ODkwMTIzNDU2Nzg5"
 // TestUpstreamCommandsAgreeWithStatus: they find a dead server too while no client connects.
 func TestUpstreamCommandsAgreeWithStatus(t *testing.T) {
 	s, _ := startQuiet(t, load(t, "[[upstream]]\nname = 'mail'\naddress = '127.0.0.1:1'\ntls = 'none'\nusers = ['*']\n"))
-	list, err := admin.Do(t.Context(), s.admin, admin.ListServers{})
+	list, err := s.admin.Do(t.Context(), admin.ListServers{})
 	if err != nil || len(list.Servers) != 1 || len(list.Servers[0].Failing) != 1 || !s.upstreamStats()[0].Down {
 		t.Errorf("%+v, %v", list, err)
 	}
@@ -82,7 +82,7 @@ name = "crm"
 url = "http://127.0.0.1:1/"
 secret = "whsec_MDEyMzQ1Njc4OTAxMjM0NTY3ODkwMTIzNDU2Nzg5"
 `))
-	if _, err := admin.Do(t.Context(), s.admin, admin.NewUser{Name: "ada", Password: "correct horse"}); err != nil {
+	if _, err := s.admin.Do(t.Context(), admin.NewUser{Name: "ada", Password: "correct horse"}); err != nil {
 		t.Fatal(err)
 	}
 	if err := s.lmtp.Deliver(t.Context(), "ada", "", strings.NewReader("Subject: x\r\n\r\n")); err != nil {

@@ -27,14 +27,14 @@ tls = "none"
 users = ["*@example.com"]
 `))
 	report := func(user string) admin.UserReport {
-		r, err := admin.Do(t.Context(), s.admin, admin.ReportUser{User: user})
+		r, err := s.admin.Do(t.Context(), admin.ReportUser{User: user})
 		if err != nil {
 			t.Fatal(err)
 		}
 		return r
 	}
 	testwait.Until(t, "the dead server is named", func() bool { return len(report("ada@example.org").Problems) > 0 })
-	if _, err := admin.Do(t.Context(), s.admin, admin.MoveToServer{User: "eve@example.org", To: "new"}); err != nil {
+	if _, err := s.admin.Do(t.Context(), admin.MoveToServer{User: "eve@example.org", To: "new"}); err != nil {
 		t.Fatal(err)
 	}
 	for user, want := range map[string]admin.Backend{
@@ -55,7 +55,7 @@ users = ["*@example.com"]
 func TestReportWithoutUpstreams(t *testing.T) {
 	t.Parallel()
 	s := runSite(t, "")
-	r, err := admin.Do(t.Context(), s.admin, admin.ReportUser{User: "ada@example.org"})
+	r, err := s.admin.Do(t.Context(), admin.ReportUser{User: "ada@example.org"})
 	s.must(err)
 	if r.Backend.Upstream != "" || len(r.ServerConnections) > 0 || len(r.Mailboxes) > 0 {
 		t.Errorf("%+v", r)
@@ -70,7 +70,7 @@ func TestReportWithFailingLookup(t *testing.T) {
 	s.start(s.configure(`
 		auth.source = [{ name = "users", kind = "passwd-file", file = "users" }]
 		upstream = [{ name = "far", address = "127.0.0.1:1", users = ["*"], lookup = "users" }]`), Options{})
-	r, err := admin.Do(t.Context(), s.admin, admin.ReportUser{User: "ada@example.org"})
+	r, err := s.admin.Do(t.Context(), admin.ReportUser{User: "ada@example.org"})
 	s.must(err)
 	problems := strings.Join(r.Backend.Problems, "\n")
 	if r.Backend.Upstream != "far" || !strings.Contains(problems, "the user's backend cannot be determined") {

@@ -83,7 +83,7 @@ func (i *Introduction) Complete(ctx context.Context, conf *config.Config, s *adm
 
 // ensureUser adds the first user if there is none.
 func (i *Introduction) ensureUser(ctx context.Context, s *admin.Service) error {
-	users, err := admin.Do(ctx, s, admin.ListUsers{})
+	users, err := s.Do(ctx, admin.ListUsers{})
 	if err != nil {
 		return err
 	}
@@ -92,7 +92,7 @@ func (i *Introduction) ensureUser(ctx context.Context, s *admin.Service) error {
 		return nil
 	}
 	i.Password = rand.Text()
-	_, err = admin.Do(ctx, s, admin.NewUser{Name: i.User, Password: i.Password})
+	_, err = s.Do(ctx, admin.NewUser{Name: i.User, Password: i.Password})
 	if err != nil {
 		return fmt.Errorf("add user %s: %w", i.User, err)
 	}
@@ -101,12 +101,12 @@ func (i *Introduction) ensureUser(ctx context.Context, s *admin.Service) error {
 
 // ensureAppPassword issues a password if the user has none.
 func (i *Introduction) ensureAppPassword(ctx context.Context, s *admin.Service) error {
-	passwords, err := admin.Do(ctx, s, admin.ListAppPasswords{User: i.User})
+	passwords, err := s.Do(ctx, admin.ListAppPasswords{User: i.User})
 	if err != nil {
 		return err
 	}
 	if len(passwords) == 0 {
-		issued, err := admin.Do(ctx, s, admin.AddAppPassword{User: i.User, AppPassword: mailbox.AppPassword{Name: "Quickstart"}})
+		issued, err := s.Do(ctx, admin.AddAppPassword{User: i.User, AppPassword: mailbox.AppPassword{Name: "Quickstart"}})
 		if err != nil {
 			return fmt.Errorf("issue a password for %s: %w", i.User, err)
 		}

@@ -31,7 +31,7 @@ func operate[Out any](t *testing.T, n *node.Node, o admin.Operation[Out]) Out {
 	client, err := admin.Dial(t.Context(), filepath.Join(filepath.Dir(n.ConfigFile), "control.sock"))
 	e2e.Must(t, err)
 	defer client.Close()
-	out, err := admin.Do(t.Context(), client.Service, o)
+	out, err := client.Service.Do(t.Context(), o)
 	e2e.Must(t, err)
 	return out
 }

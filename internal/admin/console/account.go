@@ -92,9 +92,9 @@ func (v *request) changePassword() error {
 
 // setPassword sets a user's password, and returns a note on what follows from that, or "".
 func (v *request) setPassword(user, password string) (note string, err error) {
-	before, err := do(v, admin.ListAppPasswords{User: user})
+	before, err := v.do(admin.ListAppPasswords{User: user})
 	if err == nil {
-		err = change(v, admin.SetPassword{User: user, Password: password})
+		err = v.change(admin.SetPassword{User: user, Password: password})
 	}
 	v.audit("user passwd", user, err)
 	names := auth.SelfServiceNames(before) // the console never sets the old password again
@@ -159,7 +159,7 @@ func (v *request) addAppPassword() error {
 
 func (v *request) revokeAppPassword(user string) (string, error) {
 	const done = "The app password is revoked."
-	return done, doneIfGone(change(v, admin.RevokeAppPassword{User: user, Name: v.field("name")}), done)
+	return done, doneIfGone(v.change(admin.RevokeAppPassword{User: user, Name: v.field("name")}), done)
 }
 
 // allowedProtocols describes the limit of an app password, or returns "" if it has none.

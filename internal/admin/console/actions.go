@@ -78,7 +78,7 @@ var actions = map[string]action{
 		question: "Enable %s?",
 		button:   "Enable the user",
 		run: func(v *request) (string, error) {
-			return "The user can log in again.", change(v, admin.SetDisabled{User: v.field("user"), Disabled: false})
+			return "The user can log in again.", v.change(admin.SetDisabled{User: v.field("user"), Disabled: false})
 		},
 	},
 	"add user": {
@@ -147,7 +147,7 @@ var actions = map[string]action{
 		run: func(v *request) (string, error) {
 			l, err := v.limits()
 			if err == nil {
-				err = change(v, admin.SetQuota{User: v.field("user"), Limits: &l})
+				err = v.change(admin.SetQuota{User: v.field("user"), Limits: &l})
 			}
 			return "The quota is now " + describe(l) + ".", err
 		},
@@ -158,14 +158,14 @@ var actions = map[string]action{
 		question: "Give %s the default quota?",
 		button:   "Use the default quota",
 		subject: func(v *request) (string, error) {
-			q, err := do(v, admin.GetQuota{User: v.field("user")})
+			q, err := v.do(admin.GetQuota{User: v.field("user")})
 			if err == nil && q.Own {
 				err = v.checkQuotaAsSeen(q)
 			}
 			return v.field("user"), err
 		},
 		run: func(v *request) (string, error) {
-			return "The user has the default quota.", change(v, admin.SetQuota{User: v.field("user")})
+			return "The user has the default quota.", v.change(admin.SetQuota{User: v.field("user")})
 		},
 	},
 	"drain server": {
@@ -303,7 +303,7 @@ var actions = map[string]action{
 		subject:  deviceSubject,
 		button:   "Send a test",
 		run: func(v *request) (string, error) {
-			return "The test is sent.", change(v, admin.TestDevice{User: v.user.Name, ID: v.field("id")})
+			return "The test is sent.", v.change(admin.TestDevice{User: v.user.Name, ID: v.field("id")})
 		},
 	},
 	"remove device": {
@@ -316,7 +316,7 @@ var actions = map[string]action{
 		button: "Stop notifications",
 		note:   "Apple Mail adds itself again while its password is valid.",
 		run: func(v *request) (string, error) {
-			return "The device is removed.", change(v, admin.RemoveDevice{User: v.user.Name, ID: v.field("id")})
+			return "The device is removed.", v.change(admin.RemoveDevice{User: v.user.Name, ID: v.field("id")})
 		},
 	},
 	"accept": {
@@ -354,5 +354,5 @@ var actions = map[string]action{
 func offerSubject(v *request) (string, error) { return v.field("owner"), nil }
 
 func (v *request) answerOffer(accept bool) error {
-	return change(v, admin.AnswerOffer{User: v.user.Name, OfferAnswer: admin.OfferAnswer{Owner: v.field("owner"), Accept: accept}})
+	return v.change(admin.AnswerOffer{User: v.user.Name, OfferAnswer: admin.OfferAnswer{Owner: v.field("owner"), Accept: accept}})
 }

@@ -32,8 +32,8 @@ func doneIfGone(err error, text string) error {
 	return err
 }
 
-// do asks for the confirmation of an action. After the confirmation it makes the change.
-func (v *request) do() error {
+// submit asks for the confirmation of an action. After the confirmation it makes the change.
+func (v *request) submit() error {
 	a, known := actions[v.field("do")]
 	if !known {
 		return refuse(mailbox.Cannot, "there is no such action")

@@ -48,7 +48,7 @@ func (v *request) connectionsOf(which admin.Selection, wanted func(*admin.Connec
 		list.Latest = list.Latest[:min(len(list.Latest), maxRows)]
 	}
 	var unanswered []string
-	err := admin.Each(v.r.Context(), v.o.Admin, admin.ListConnections{Selection: which}, func(i admin.ConnectionItem) {
+	err := v.o.Admin.Each(v.r.Context(), admin.ListConnections{Selection: which}, func(i admin.ConnectionItem) {
 		unanswered = i.Unanswered // only in the last item
 		if i.Connection == nil || wanted != nil && !wanted(i.Connection) {
 			return
@@ -111,7 +111,7 @@ func (v *request) connectionSubject(user string) (string, error) {
 
 // endConnection ends the connection that connectionSubject has checked.
 func (v *request) endConnection() (string, error) {
-	ended, err := do(v, admin.Disconnect{Selection: admin.Selection{LoginID: v.field("id")}})
+	ended, err := v.do(admin.Disconnect{Selection: admin.Selection{LoginID: v.field("id")}})
 	return endedText(ended), err
 }
 
@@ -119,7 +119,7 @@ func (v *request) endAllConnections() (string, error) {
 	if v.field("user") == "" {
 		return "", refuse(mailbox.Cannot, "the form has no user")
 	}
-	ended, err := do(v, admin.Disconnect{Selection: admin.Selection{User: v.field("user")}})
+	ended, err := v.do(admin.Disconnect{Selection: admin.Selection{User: v.field("user")}})
 	return endedText(ended) + v.remainingAccessNote(v.field("user")), err
 }
 

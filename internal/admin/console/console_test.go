@@ -137,7 +137,7 @@ func newSiteOn(t *testing.T, store mailstore.Store, change func(*Options)) *site
 	service := &admin.Service{Store: s.store, Names: names, Accounts: auth.NewService(accounts{s.store}, names, hasher), Clients: s.clients}
 	s.clients.service = service
 	for _, u := range []admin.NewUser{{Name: root, Password: rootPassword, Admin: true}, {Name: ada, Password: adaPassword, Aliases: []string{"lovelace@example.org"}}} {
-		if _, err := admin.Do(t.Context(), service, u); err != nil {
+		if _, err := service.Do(t.Context(), u); err != nil {
 			t.Fatal(err)
 		}
 	}

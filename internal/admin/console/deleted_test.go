@@ -64,7 +64,7 @@ func TestRestore(t *testing.T) {
 	b.press("Restore the folder").sees("Restored: 4 messages, to Projects, Projects/<b>2026</b>.", "Projects2", "3 messages").misses("with the folders below it")
 
 	full := admin.SetQuota{User: ada, Limits: &mailbox.QuotaLimits{Storage: 1, Messages: -1}}
-	if _, err := admin.Do(t.Context(), s.o.Admin, full); err != nil {
+	if _, err := s.o.Admin.Do(t.Context(), full); err != nil {
 		t.Fatal(err)
 	}
 	b.get("/deleted").press("Restore the chosen messages").sees("Restored: 0 messages. The others could not be restored.", "3 messages", "three")

@@ -39,7 +39,7 @@ func (v *request) devices() (*deviceList, error) {
 			list.Folders = append(list.Folders, box.Name)
 		}
 	}
-	list.Devices, err = do(v, admin.ListDevices{User: v.user.Name})
+	list.Devices, err = v.do(admin.ListDevices{User: v.user.Name})
 	return list, err
 }
 
@@ -67,7 +67,7 @@ func (v *request) addDevice() (string, error) {
 	if err != nil && !errors.Is(err, errNoLookup) {
 		return "", err
 	}
-	_, err = do(v, admin.AddDevice{User: v.user.Name, Device: d})
+	_, err = v.do(admin.AddDevice{User: v.user.Name, Device: d})
 	if e, ok := errors.AsType[*push.FieldError](err); ok {
 		err = inField(e.Field, err)
 	}
@@ -76,7 +76,7 @@ func (v *request) addDevice() (string, error) {
 
 // deviceSubject returns the name of the device in the form.
 func deviceSubject(v *request) (string, error) {
-	devices, err := do(v, admin.ListDevices{User: v.user.Name})
+	devices, err := v.do(admin.ListDevices{User: v.user.Name})
 	if err != nil {
 		return "", err
 	}

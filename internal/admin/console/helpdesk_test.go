@@ -30,7 +30,7 @@ func newKeepingSite(t *testing.T) (*site, *browser) {
 
 func carryOut[Out any](t *testing.T, s *site, o admin.Operation[Out]) Out {
 	t.Helper()
-	out, err := admin.Do(t.Context(), s.o.Admin, o)
+	out, err := s.o.Admin.Do(t.Context(), o)
 	if err != nil {
 		t.Fatal(err)
 	}

@@ -9,7 +9,7 @@ import (
 
 // lockDetails precedes the general effect of locking or disabling, if that does not hold for this user.
 func (v *request) lockDetails() (string, error) {
-	route, err := do(v, admin.GetLoginRoute{User: v.field("user")})
+	route, err := v.do(admin.GetLoginRoute{User: v.field("user")})
 	if err != nil || route.Backend == "" {
 		return "", err
 	}
@@ -20,7 +20,7 @@ func (v *request) lockDetails() (string, error) {
 // reconnectDetails says where to lock a user whose mail programs must stay away.
 func (v *request) reconnectDetails() (string, error) {
 	const text = "Mail programs may connect again immediately. To prevent this, lock the user"
-	route, err := do(v, admin.GetLoginRoute{User: v.field("user")})
+	route, err := v.do(admin.GetLoginRoute{User: v.field("user")})
 	if err != nil {
 		return "", err
 	}
@@ -35,28 +35,28 @@ func (v *request) reconnectDetails() (string, error) {
 }
 
 func (v *request) lockUser() (string, error) {
-	_, err := do(v, admin.LockUser{User: v.field("user")})
+	_, err := v.do(admin.LockUser{User: v.field("user")})
 	return "The user is locked." + v.lockNote(v.field("user")), err
 }
 
 func (v *request) disableUser() (string, error) {
-	err := change(v, admin.SetDisabled{User: v.field("user"), Disabled: true})
+	err := v.change(admin.SetDisabled{User: v.field("user"), Disabled: true})
 	return "The user is disabled." + v.lockNote(v.field("user")), err
 }
 
 // lockNote returns sentences on the access that a locked or disabled user keeps, or "".
 func (v *request) lockNote(user string) string {
-	route, _ := do(v, admin.GetLoginRoute{User: user}) // it fails only for an invalid name
+	route, _ := v.do(admin.GetLoginRoute{User: user}) // it fails only for an invalid name
 	return sentences(user, append([]string{route.BackendNote(user)}, route.OtherAccessNotes(user)...))
 }
 
 // remainingAccessNote returns sentences on the access that ending a user's connections leaves, or "".
 func (v *request) remainingAccessNote(user string) string {
-	left, err := do(v, admin.GetRemainingAccess{User: user})
+	left, err := v.do(admin.GetRemainingAccess{User: user})
 	if err != nil {
 		return " Whether the user has app passwords, or clients under other names, cannot be checked at the moment."
 	}
-	route, _ := do(v, admin.GetLoginRoute{User: user}) // it fails only for an invalid name
+	route, _ := v.do(admin.GetLoginRoute{User: user}) // it fails only for an invalid name
 	// The lists of names come last, because a long notice is cut off.
 	return sentences(left.User, slices.Concat([]string{route.OwnPasswordNote()}, route.OtherAccessNotes(user), left.Notes()))
 }

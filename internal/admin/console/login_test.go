@@ -25,7 +25,7 @@ func TestLogin(t *testing.T) {
 	b.logIn("@", "wrong").has(http.StatusForbidden).sees("The name or the password is wrong.")
 	b.logIn(" ADA@example.org", adaPassword).has(http.StatusOK).sees("My account", ada)
 
-	phone, err := admin.Do(t.Context(), s.o.Admin, admin.AddAppPassword{User: ada, AppPassword: mailbox.AppPassword{Name: "Phone"}})
+	phone, err := s.o.Admin.Do(t.Context(), admin.AddAppPassword{User: ada, AppPassword: mailbox.AppPassword{Name: "Phone"}})
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -97,12 +97,12 @@ func TestLoginEnds(t *testing.T) {
 	} {
 		s := newSite(t, nil)
 		b := newBrowser(t, s).logIn(ada, adaPassword).sees("My account")
-		if _, err := admin.Do(t.Context(), s.o.Admin, change); err != nil {
+		if _, err := s.o.Admin.Do(t.Context(), change); err != nil {
 			t.Fatal(name, err)
 		}
 		b.get("/account").sees("Log in").misses("My account")
 		if name == "disabled" {
-			if _, err := admin.Do(t.Context(), s.o.Admin, admin.SetDisabled{User: ada, Disabled: false}); err != nil {
+			if _, err := s.o.Admin.Do(t.Context(), admin.SetDisabled{User: ada, Disabled: false}); err != nil {
 				t.Fatal(err)
 			}
 			b.get("/account").misses("My account")

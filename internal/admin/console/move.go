@@ -49,7 +49,7 @@ func (v *request) moveDetails() (string, error) {
 }
 
 func (v *request) effectWithinPool(found *admin.UserServer, target string) (string, error) {
-	list, err := do(v, admin.ListServers{})
+	list, err := v.do(admin.ListServers{})
 	if err != nil {
 		return "", err
 	}
@@ -76,7 +76,7 @@ func (v *request) moveUser() error {
 	if err != nil {
 		return err
 	}
-	decided, err := do(v, admin.MoveToServer{User: user, To: target})
+	decided, err := v.do(admin.MoveToServer{User: user, To: target})
 	v.audit("upstream move", user, err)
 	if err != nil {
 		return err

@@ -34,7 +34,7 @@ func (v *request) notePassword() (string, error) {
 		return "", err
 	}
 	v.r.PostForm.Set("seen", v.seenPassword(u))
-	state, err := do(v, admin.GetPasswordState{User: u.Name})
+	state, err := v.do(admin.GetPasswordState{User: u.Name})
 	if err != nil || state.Stored || state.Source == "" {
 		return "", err
 	}
@@ -44,7 +44,7 @@ func (v *request) notePassword() (string, error) {
 
 // passwordNote returns sentences on a user's lock and login source after a new password, or "".
 func (v *request) passwordNote(user string) (note string) {
-	state, err := do(v, admin.GetPasswordState{User: user})
+	state, err := v.do(admin.GetPasswordState{User: user})
 	if err != nil {
 		return " Whether the user is locked, or in a login source, cannot be checked at the moment."
 	}

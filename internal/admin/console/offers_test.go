@@ -16,7 +16,7 @@ func TestOffers(t *testing.T) {
 		t.Cleanup(o.Admin.Sharing.Close)
 	})
 	share := admin.ChangeRights{User: root, RightsChange: admin.RightsChange{Mailbox: "INBOX", Who: ada, Add: "lr"}}
-	if _, err := admin.Do(t.Context(), s.o.Admin, share); err != nil {
+	if _, err := s.o.Admin.Do(t.Context(), share); err != nil {
 		t.Fatal(err)
 	}
 	if err := s.o.Admin.Sharing.Refresh(t.Context()); err != nil {

@@ -15,7 +15,7 @@ type userQuota struct {
 }
 
 func (v *request) quotaOf(user string) (userQuota, error) {
-	own, err := do(v, admin.GetQuota{User: user})
+	own, err := v.do(admin.GetQuota{User: user})
 	if err != nil {
 		return userQuota{}, err
 	}
@@ -65,7 +65,7 @@ func (v *request) limits() (mailbox.QuotaLimits, error) {
 	if err != nil {
 		return l, inField("messages", err)
 	}
-	q, err := do(v, admin.GetQuota{User: v.field("user")})
+	q, err := v.do(admin.GetQuota{User: v.field("user")})
 	l.Mailboxes = q.Limits.Mailboxes
 	if err != nil || l == q.Limits {
 		return l, err

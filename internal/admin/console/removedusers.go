@@ -15,7 +15,7 @@ func (v *request) removedUsers(has func(name string) bool) ([]admin.RemovedUser,
 	if v.o.Operator != nil {
 		return nil, nil
 	}
-	list, err := do(v, admin.ListRemoved{})
+	list, err := v.do(admin.ListRemoved{})
 	if mailbox.KindOf(err) == mailbox.Cannot { // this kind of store keeps none
 		return nil, nil
 	}
@@ -46,7 +46,7 @@ func (v *request) formerOwners(names []string) (string, error) {
 // chosenRemoved returns the removed user in the row of the form.
 func (v *request) chosenRemoved() (admin.RemovedUser, error) {
 	id := v.field("id")
-	list, err := do(v, admin.ListRemoved{})
+	list, err := v.do(admin.ListRemoved{})
 	if err != nil {
 		return admin.RemovedUser{}, err
 	}
@@ -88,7 +88,7 @@ func (v *request) restoreUser() (string, error) {
 	if err != nil {
 		return "", err
 	}
-	u, err := do(v, admin.RestoreUser{User: removed.Name, ID: removed.ID})
+	u, err := v.do(admin.RestoreUser{User: removed.Name, ID: removed.ID})
 	if err != nil {
 		return "", err
 	}

@@ -62,13 +62,13 @@ func (s *Server) page(serve func(*request) error) http.Handler {
 }
 
 // do carries out an operation of an administrator.
-func do[Out any](v *request, o admin.Operation[Out]) (Out, error) {
-	return admin.Do(v.r.Context(), v.o.Admin, o)
+func (v *request) do[Out any](o admin.Operation[Out]) (Out, error) {
+	return v.o.Admin.Do(v.r.Context(), o)
 }
 
 // change carries out an operation without an answer.
-func change(v *request, o admin.Operation[admin.None]) error {
-	_, err := do(v, o)
+func (v *request) change(o admin.Operation[admin.None]) error {
+	_, err := v.do(o)
 	return err
 }
 
@@ -92,7 +92,7 @@ func (v *request) offer(status int, path string, fields url.Values) error {
 		return v.backWithError("/account", text)
 	case "/do":
 		v.r.PostForm = fields // without the confirmation, so that do asks for it
-		return v.do()
+		return v.submit()
 	case "/app-password":
 		v.r.PostForm = fields
 		if err := v.checkOwnAccount(); err != nil {

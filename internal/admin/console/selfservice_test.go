@@ -21,13 +21,13 @@ func TestNewPasswordEndsOwnAppPasswords(t *testing.T) {
 	for name, change := range changes {
 		s := newSite(t, nil)
 		printer := mailbox.AppPassword{Name: "Printer", SelfService: true} // the operation ignores the mark
-		if _, err := admin.Do(t.Context(), s.o.Admin, admin.AddAppPassword{User: ada, AppPassword: printer}); err != nil {
+		if _, err := s.o.Admin.Do(t.Context(), admin.AddAppPassword{User: ada, AppPassword: printer}); err != nil {
 			t.Fatal(err)
 		}
 		b := newBrowser(t, s).logIn(ada, adaPassword).press("Create a password", "name", "Phone")
 		b.get("/account").sees("Phone ends with your password").misses("Printer ends")
 		change(s, b).sees("These app passwords have ended: “Phone”.")
-		left, err := admin.Do(t.Context(), s.o.Admin, admin.ListAppPasswords{User: ada})
+		left, err := s.o.Admin.Do(t.Context(), admin.ListAppPasswords{User: ada})
 		if err != nil || len(left) != 1 || left[0].Name != "Printer" {
 			t.Errorf("%s: left are %+v, %v", name, left, err)
 		}

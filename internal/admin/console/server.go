@@ -138,7 +138,7 @@ func (s *Server) routes() http.Handler {
 		mux.Handle(pattern, s.once(s.page(ownAccount(serve))))
 	}
 	mux.Handle("POST /logout", s.page((*request).logout))
-	mux.Handle("POST /do", s.once(s.page((*request).do)))
+	mux.Handle("POST /do", s.once(s.page((*request).submit)))
 	mux.Handle("/", s.page((*request).missing))
 	for pattern, serve := range map[string]func(*request) error{
 		"GET /{$}":          (*request).overview,

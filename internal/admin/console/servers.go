@@ -81,7 +81,7 @@ func (v *request) servers() error {
 	var lookupErr error
 	var asks errgroup.Group // together, because each waits for nodes that do not answer
 	asks.Go(func() (err error) {
-		page.Servers, err = do(v, admin.ListServers{})
+		page.Servers, err = v.do(admin.ListServers{})
 		return err
 	})
 	asks.Go(func() error {
@@ -102,7 +102,7 @@ func (v *request) servers() error {
 	for i := range page.Rows {
 		row := &page.Rows[i]
 		if row.Pool { // an error means that a reload has just removed the server
-			row.DrainWait, _ = do(v, admin.GetDrainWait{Server: row.Name()})
+			row.DrainWait, _ = v.do(admin.GetDrainWait{Server: row.Name()})
 		}
 	}
 	page.Problems = problemsOfBackends(summary)
@@ -120,7 +120,7 @@ func problemsOfBackends(s status.Summary) []status.Problem {
 
 // serverOf returns the server of a user, or an error that tells why there is none.
 func (v *request) serverOf(user string) (*admin.UserServer, error) {
-	found, err := do(v, admin.ServerOf{User: user})
+	found, err := v.do(admin.ServerOf{User: user})
 	switch {
 	case errors.Is(err, director.ErrNoServer):
 		return nil, refuse(mailbox.Unavailable, "no backend of the user's pool is in use, so the user cannot log in")
@@ -210,7 +210,7 @@ func (v *request) setServer(state, done string) (string, error) {
 			return "", err
 		}
 	}
-	d, err := do(v, admin.ChangeServer{Server: v.field("server"), State: &state, UnlessLast: v.field("last") == ""})
+	d, err := v.do(admin.ChangeServer{Server: v.field("server"), State: &state, UnlessLast: v.field("last") == ""})
 	if d.Warning != "" {
 		done += " " + d.Warning
 	}
@@ -224,7 +224,7 @@ func (v *request) checkStateAsSeen(wanted string) error {
 	if seen == "" || wanted == "down" {
 		return nil
 	}
-	list, err := do(v, admin.ListServers{})
+	list, err := v.do(admin.ListServers{})
 	if err != nil {
 		return err
 	}
@@ -239,7 +239,7 @@ func (v *request) checkStateAsSeen(wanted string) error {
 
 // checkDrainWait refuses a drain that would keep the browser waiting.
 func (v *request) checkDrainWait() error {
-	delay, err := do(v, admin.GetDrainWait{Server: v.field("server")})
+	delay, err := v.do(admin.GetDrainWait{Server: v.field("server")})
 	if err != nil || delay.Seconds == 0 {
 		return err
 	}
@@ -264,7 +264,7 @@ func (v *request) withdrawalDetails(state string) (string, error) {
 			return "", err
 		}
 	}
-	list, err := do(v, admin.ListServers{})
+	list, err := v.do(admin.ListServers{})
 	if err != nil {
 		return "", err
 	}

@@ -29,7 +29,7 @@ func (v *request) checkAccount(name string) error {
 	case err == nil && u.Name == name:
 		return nil
 	}
-	users, err := do(v, admin.ListUsers{})
+	users, err := v.do(admin.ListUsers{})
 	if err != nil {
 		return err
 	}

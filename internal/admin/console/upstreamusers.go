@@ -33,7 +33,7 @@ func (v *request) findUpstreamUsers(search string, has func(name string) bool, l
 	var found upstreamUsers
 	byName := make(map[string]connectedUser)
 	var unanswered []string
-	err := admin.Each(v.r.Context(), v.o.Admin, admin.ListConnections{}, func(i admin.ConnectionItem) {
+	err := v.o.Admin.Each(v.r.Context(), admin.ListConnections{}, func(i admin.ConnectionItem) {
 		unanswered = i.Unanswered // only in the last item
 		c := i.Connection
 		if c == nil || !has(c.User) {
@@ -72,7 +72,7 @@ func (v *request) findUpstreamUsers(search string, has func(name string) bool, l
 // mayBeOnUpstream reports whether a backend serves a name. If its lookup or pool fails, the user's
 // page says so.
 func (v *request) mayBeOnUpstream(name string) bool {
-	server, err := do(v, admin.ServerOf{User: name})
+	server, err := v.do(admin.ServerOf{User: name})
 	if err != nil {
 		return mailbox.KindOf(err) != mailbox.NonExistent
 	}

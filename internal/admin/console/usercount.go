@@ -25,7 +25,7 @@ func (c *userCount) get(ctx context.Context, s *admin.Service) (int64, error) {
 	if !c.at.IsZero() && time.Since(c.at) < countEvery {
 		return c.users, nil
 	}
-	list, err := admin.Do(ctx, s, admin.ListUsers{})
+	list, err := s.Do(ctx, admin.ListUsers{})
 	if err != nil {
 		return 0, err
 	}

@@ -69,7 +69,7 @@ func (v *request) showUser(name string) error {
 	var lockouts []string
 	var asks errgroup.Group // together, because each waits for nodes that do not answer
 	asks.Go(func() (err error) {
-		page.Report, err = do(v, admin.ReportUser{User: name})
+		page.Report, err = v.do(admin.ReportUser{User: name})
 		return err
 	})
 	asks.Go(func() (err error) {

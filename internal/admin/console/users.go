@@ -45,7 +45,7 @@ func (v *request) users() error {
 	var all []admin.User
 	var err error
 	if v.o.Operator == nil {
-		all, err = do(v, admin.ListUsers{})
+		all, err = v.do(admin.ListUsers{})
 	}
 	if err != nil {
 		return err

@@ -64,21 +64,21 @@ var routes = map[string]map[string]operation{
 }
 
 func getStatus(ctx context.Context, s *admin.Service, _ arguments) (any, error) {
-	return admin.Do(ctx, s, admin.GetStatus{})
+	return s.Do(ctx, admin.GetStatus{})
 }
 
 func listServers(ctx context.Context, s *admin.Service, _ arguments) (any, error) {
-	return admin.Do(ctx, s, admin.ListServers{})
+	return s.Do(ctx, admin.ListServers{})
 }
 
 func setState(state string) runFunc {
 	return func(ctx context.Context, s *admin.Service, args arguments) (any, error) {
-		return admin.Do(ctx, s, admin.ChangeServer{Server: args.server, State: &state, UnlessLast: state != "up"})
+		return s.Do(ctx, admin.ChangeServer{Server: args.server, State: &state, UnlessLast: state != "up"})
 	}
 }
 
 func getServer(ctx context.Context, s *admin.Service, args arguments) (any, error) {
-	server, err := admin.Do(ctx, s, admin.ServerOf{User: args.user})
+	server, err := s.Do(ctx, admin.ServerOf{User: args.user})
 	if err == nil && server.NoQuorum { // doveadm must not run beside the user's sessions on another server
 		return nil, requestError{http.StatusServiceUnavailable, "too few voters answer this node: ask another one"}
 	}
@@ -86,7 +86,7 @@ func getServer(ctx context.Context, s *admin.Service, args arguments) (any, erro
 }
 
 func move(ctx context.Context, s *admin.Service, args arguments) (any, error) {
-	return admin.Do(ctx, s, admin.MoveToServer{User: args.user, To: args.server})
+	return s.Do(ctx, admin.MoveToServer{User: args.user, To: args.server})
 }
 
 type connectionList struct {
@@ -97,7 +97,7 @@ type connectionList struct {
 func listConnections(ctx context.Context, s *admin.Service, args arguments) (any, error) {
 	list := connectionList{Connections: []admin.Connection{}}
 	request := admin.ListConnections{Selection: admin.Selection{User: args.user}}
-	err := admin.Each(ctx, s, request, func(item admin.ConnectionItem) {
+	err := s.Each(ctx, request, func(item admin.ConnectionItem) {
 		if item.Connection != nil {
 			list.Connections = append(list.Connections, *item.Connection)
 		}
@@ -107,11 +107,11 @@ func listConnections(ctx context.Context, s *admin.Service, args arguments) (any
 }
 
 func kick(ctx context.Context, s *admin.Service, args arguments) (any, error) {
-	return admin.Do(ctx, s, admin.Disconnect{Selection: admin.Selection{User: args.user}})
+	return s.Do(ctx, admin.Disconnect{Selection: admin.Selection{User: args.user}})
 }
 
 func listLockouts(ctx context.Context, s *admin.Service, args arguments) (any, error) {
-	list, err := admin.Do(ctx, s, admin.ListLockouts{Selection: admin.Selection{User: args.user}})
+	list, err := s.Do(ctx, admin.ListLockouts{Selection: admin.Selection{User: args.user}})
 	if list.Lockouts == nil {
 		list.Lockouts = []auth.Lockout{} // not null in JSON
 	}
@@ -119,5 +119,5 @@ func listLockouts(ctx context.Context, s *admin.Service, args arguments) (any, e
 }
 
 func unlock(ctx context.Context, s *admin.Service, args arguments) (any, error) {
-	return admin.Do(ctx, s, admin.Unlock{User: args.user})
+	return s.Do(ctx, admin.Unlock{User: args.user})
 }

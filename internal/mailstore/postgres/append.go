@@ -49,7 +49,7 @@ func (s *Store) Append(ctx context.Context, id mailbox.ID, messages []mailstore.
 		return mailstore.Appended{}, err
 	}
 	r := &request{op: op, boxes: []mailbox.ID{id}, charges: true, reads: len(list) == 0, small: len(list) == 1}
-	a, err := result(ctx, s, r, func(t *tx) (a mailstore.Appended, err error) {
+	a, err := s.result(ctx, r, func(t *tx) (a mailstore.Appended, err error) {
 		b, err := t.box(op, id)
 		if err != nil {
 			return a, err
@@ -164,7 +164,7 @@ func (s *Store) Replace(
 		return mailstore.Replaced{}, err
 	}
 	r := &request{op: op, boxes: []mailbox.ID{from, to}, charges: true, reads: true}
-	replaced, err := result(ctx, s, r, func(t *tx) (out mailstore.Replaced, err error) {
+	replaced, err := s.result(ctx, r, func(t *tx) (out mailstore.Replaced, err error) {
 		// This comes before ends, so that it shares a round trip with the locks.
 		const anyFlags, limit = 0, 1
 		old, err := t.messageRows(from, imap.UIDSetNum(uid), anyFlags, limit)

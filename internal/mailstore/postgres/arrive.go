@@ -51,7 +51,7 @@ type arrivingBox struct {
 func (s *Store) BeginArrival(
 	ctx context.Context, account mailbox.AccountID, from string, token MoveToken,
 ) (*Arrival, error) {
-	return result(ctx, s, &request{op: opMove}, func(t *tx) (*Arrival, error) {
+	return s.result(ctx, &request{op: opMove}, func(t *tx) (*Arrival, error) {
 		a := &Arrival{
 			s:       s,
 			id:      account,

@@ -229,7 +229,7 @@ func (s *Store) quarantine(ctx context.Context, survey cleanup.Survey) (*cleanup
 	if err := s.cleaner.CheckClock(ctx, s, s.system); err != nil {
 		return nil, err
 	}
-	return result(ctx, s, &request{op: "quarantine blobs"}, func(t *tx) (*cleanup.Record, error) {
+	return s.result(ctx, &request{op: "quarantine blobs"}, func(t *tx) (*cleanup.Record, error) {
 		t.Exec(`SELECT pg_advisory_xact_lock($1)`, maintenanceLock)
 		h, err := t.history()
 		if err != nil {

@@ -34,7 +34,7 @@ func (s *Store) transfer(
 	ctx context.Context, op string, from, to mailbox.ID, uids imap.UIDSet, mode copyMode,
 ) (mailstore.Copied, error) {
 	r := &request{op: op, boxes: []mailbox.ID{from, to}, charges: mode == asCopy, reads: true}
-	return result(ctx, s, r, func(t *tx) (out mailstore.Copied, err error) {
+	return s.result(ctx, r, func(t *tx) (out mailstore.Copied, err error) {
 		list, err := t.messageRows(from, uids, 0, int64(s.o.MaxCopy)+1)
 		if err != nil {
 			return out, err

@@ -26,7 +26,7 @@ type MoveToken = mailbox.ID
 // BeginDeparture prepares to move an account to another shard. If the account has already left, it
 // returns true and does nothing.
 func (s *Store) BeginDeparture(ctx context.Context, account mailbox.AccountID, to string, token MoveToken) (bool, error) {
-	return result(ctx, s, &request{op: opMove}, func(t *tx) (gone bool, err error) {
+	return s.result(ctx, &request{op: opMove}, func(t *tx) (gone bool, err error) {
 		// If another process is just completing a move of the account, this statement waits for it.
 		if err := t.Rows(lockDeparture, records.Into(&gone), account[:]); err != nil || gone {
 			return gone, err

@@ -111,7 +111,7 @@ func (t *tx) claim(op string, account mailbox.AccountID, names []string) error {
 // returns that entry. The error is of kind AlreadyExists if a name is taken.
 func (d Directory) Add(ctx context.Context, p Place, aliases []string) (Place, error) {
 	const op = "add user"
-	return result(ctx, d.s, &request{op: op}, func(t *tx) (Place, error) {
+	return d.s.result(ctx, &request{op: op}, func(t *tx) (Place, error) {
 		const lock = placeQuery + `WHERE d.account = (SELECT account FROM directory_names WHERE name = $1) FOR UPDATE`
 		var old Place
 		if err := t.Rows(lock, records.Into(old.columns()...), p.UserName); err != nil {

@@ -14,7 +14,7 @@ import (
 func (s *Store) Expunge(ctx context.Context, id mailbox.ID, uids imap.UIDSet) (*mailbox.Change, error) {
 	const op = "expunge"
 	r := &request{op: op, boxes: []mailbox.ID{id}, charges: true, reads: true}
-	return result(ctx, s, r, func(t *tx) (*mailbox.Change, error) {
+	return s.result(ctx, r, func(t *tx) (*mailbox.Change, error) {
 		list, err := t.messageRows(id, uids, mailbox.Deleted, maxUID)
 		if err != nil {
 			return nil, err

@@ -74,7 +74,7 @@ func (s *Store) UpdateFlags(
 	const op = "store flags"
 	small := uidset.Count(uids) <= batchUIDs && u.Guest.IsZero()
 	r := &request{op: op, boxes: []mailbox.ID{id}, reads: true, small: small, uids: uids, implicit: u.Implicit}
-	return result(ctx, s, r, func(t *tx) (mailstore.Flagged, error) { return t.updateFlags(op, id, uids, u) })
+	return s.result(ctx, r, func(t *tx) (mailstore.Flagged, error) { return t.updateFlags(op, id, uids, u) })
 }
 
 func (t *tx) updateFlags(

@@ -30,7 +30,7 @@ func (s *Store) LeaseGroup(ctx context.Context, name, holder string, ttl time.Du
 	if err := semantics.CheckGroup(op, name); err != nil {
 		return nil, err
 	}
-	return result(ctx, s, &request{op: op}, func(t *tx) (l *mailstore.Lease, err error) {
+	return s.result(ctx, &request{op: op}, func(t *tx) (l *mailstore.Lease, err error) {
 		var f feedState
 		exists := false
 		lease := func() {

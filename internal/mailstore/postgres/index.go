@@ -134,7 +134,7 @@ func (s *Store) writeIndexBlock(ctx context.Context, op string, acct int64, b *m
 			parts = append(parts, part)
 			size += int64(len(part))
 		}
-		id, err := result(ctx, s, &request{op: op}, func(t *tx) (id int64, err error) {
+		id, err := s.result(ctx, &request{op: op}, func(t *tx) (id int64, err error) {
 			id = block
 			if id == 0 {
 				if err := t.Rows(`INSERT INTO index_blocks (account, size, head) VALUES ($1, 0, $2) RETURNING block`,

@@ -130,7 +130,7 @@ func (s *Store) keepJumping(ctx context.Context) {
 	for ctx.Err() == nil {
 		more := false
 		if s.jumping() {
-			more, _ = result(ctx, s, &request{op: "jump"}, jumpNext)
+			more, _ = s.result(ctx, &request{op: "jump"}, jumpNext)
 		}
 		if !more {
 			pause.Sleep(ctx, heartbeatEvery)

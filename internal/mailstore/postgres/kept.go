@@ -49,7 +49,7 @@ func (s *Store) KeptBody(ctx context.Context, id mailbox.ID, uid imap.UID) (mail
 func (s *Store) RestoreKept(ctx context.Context, id, to mailbox.ID, uids imap.UIDSet) (mailstore.Copied, error) {
 	const op = "restore messages"
 	r := &request{op: op, boxes: []mailbox.ID{to}, charges: true, reads: true}
-	return result(ctx, s, r, func(t *tx) (out mailstore.Copied, err error) {
+	return s.result(ctx, r, func(t *tx) (out mailstore.Copied, err error) {
 		dst, err := t.box(op, to)
 		if err != nil {
 			return out, err
@@ -73,7 +73,7 @@ func (s *Store) RestoreKept(ctx context.Context, id, to mailbox.ID, uids imap.UI
 // DeleteKept implements mailstore.DeletedMail.
 func (s *Store) DeleteKept(ctx context.Context, id mailbox.ID, uids imap.UIDSet) (int, error) {
 	const op = "delete messages for good"
-	return result(ctx, s, &request{op: op}, func(t *tx) (int, error) {
+	return s.result(ctx, &request{op: op}, func(t *tx) (int, error) {
 		t.Exec(`SELECT 1 FROM accounts WHERE account = (SELECT account FROM kept WHERE id = $1) FOR UPDATE`, id[:])
 		acct, num, list, err := t.keptRows(op, id, uids)
 		if err == nil {

@@ -83,7 +83,7 @@ func (s *Store) runTasks(ctx context.Context, tasks ...func(*tx) (more bool, err
 // step runs f in a separate transaction, while no other node runs a step. After an error the result
 // is false.
 func (s *Store) step(ctx context.Context, f func(*tx) (bool, error)) (bool, error) {
-	return result(ctx, s, &request{op: "maintain"}, func(t *tx) (bool, error) {
+	return s.result(ctx, &request{op: "maintain"}, func(t *tx) (bool, error) {
 		t.Exec(`SELECT pg_advisory_xact_lock($1)`, maintenanceLock)
 		return f(t)
 	})

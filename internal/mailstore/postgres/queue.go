@@ -252,7 +252,7 @@ func (s *Store) write(ctx context.Context, r *request) (err error) {
 }
 
 // result is like write, for a request whose function run has a result.
-func result[T any](ctx context.Context, s *Store, r *request, run func(*tx) (T, error)) (none T, err error) {
+func (s *Store) result[T any](ctx context.Context, r *request, run func(*tx) (T, error)) (none T, err error) {
 	var v T
 	r.run = func(t *tx) (err error) {
 		v, err = run(t)

@@ -39,7 +39,7 @@ func (s *Store) needsShare(op string, err error, n *NeedsShare) error {
 // QuotaTurn returns a number for a process that is about to distribute shares. A process that
 // begins later gets a higher number.
 func (s *Store) QuotaTurn(ctx context.Context) (int64, error) {
-	return result(ctx, s, &request{op: "share quota"}, func(t *tx) (turn int64, err error) {
+	return s.result(ctx, &request{op: "share quota"}, func(t *tx) (turn int64, err error) {
 		err = t.Rows(`SELECT nextval('quota_turns')`, records.Into(&turn))
 		return turn, err
 	})
@@ -50,7 +50,7 @@ func (s *Store) QuotaTurn(ctx context.Context) (int64, error) {
 // process with a higher number has begun to distribute the quota.
 func (s *Store) TakeShare(ctx context.Context, name string, turn int64, reclaim bool) (QuotaShare, error) {
 	const op = "share quota"
-	return result(ctx, s, &request{op: op}, func(t *tx) (q QuotaShare, err error) {
+	return s.result(ctx, &request{op: op}, func(t *tx) (q QuotaShare, err error) {
 		if reclaim {
 			const withUnusedParts = `quotas @> ARRAY[$1] AND (part_storage > storage OR part_messages > messages)`
 			t.Exec(`SELECT 1 FROM accounts WHERE `+withUnusedParts+` ORDER BY account FOR UPDATE`, name)

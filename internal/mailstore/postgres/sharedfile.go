@@ -40,7 +40,7 @@ func (s *Store) SharedFile(ctx context.Context, name string) (content []byte, er
 func (s *Store) ChangeSharedFile(ctx context.Context, name string, change func(old []byte) ([]byte, error)) error {
 	const op = "change shared file"
 	holder := rand.Text() // a repeated request must recognise its own row
-	old, err := result(ctx, s, &request{op: op}, func(t *tx) (old []byte, err error) {
+	old, err := s.result(ctx, &request{op: op}, func(t *tx) (old []byte, err error) {
 		err = t.Rows(holdFileQuery, records.Into(&old), name, holder, sharedFileHold.Seconds())
 		if err == nil && old == nil { // content is never NULL
 			err = refuse(mailbox.InUse, op, "another node is changing the file")

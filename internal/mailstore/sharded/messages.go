@@ -66,7 +66,7 @@ func (d *draft) Discard() {
 // Append implements mailstore.Messages.
 func (s *Store) Append(ctx context.Context, box mailbox.ID, messages []mailstore.Incoming) (mailstore.Appended, error) {
 	const op = "append"
-	return fromBox(ctx, s, op, box, func(store *postgres.Store) (a mailstore.Appended, err error) {
+	return s.fromBox(ctx, op, box, func(store *postgres.Store) (a mailstore.Appended, err error) {
 		own := make([]mailstore.Incoming, len(messages))
 		for i, m := range messages {
 			if own[i], err = s.adopt(ctx, op, store, m); err != nil {
@@ -95,7 +95,7 @@ func (s *Store) Replace(
 	ctx context.Context, from mailbox.ID, uid imap.UID, to mailbox.ID, m mailstore.Incoming,
 ) (mailstore.Replaced, error) {
 	const op = "replace"
-	return fromBoth(ctx, s, op, from, to, func(store *postgres.Store) (mailstore.Replaced, error) {
+	return s.fromBoth(ctx, op, from, to, func(store *postgres.Store) (mailstore.Replaced, error) {
 		own, err := s.adopt(ctx, op, store, m)
 		if err != nil {
 			return mailstore.Replaced{}, err

@@ -14,8 +14,8 @@ import (
 
 // fromAccount returns the result of f for the shard that has the account. The rules for f are the
 // same as for the method on.
-func fromAccount[T any](
-	ctx context.Context, s *Store, op string, account mailbox.AccountID, f func(*postgres.Store) (T, error),
+func (s *Store) fromAccount[T any](
+	ctx context.Context, op string, account mailbox.AccountID, f func(*postgres.Store) (T, error),
 ) (v T, err error) {
 	err = s.on(ctx, op, account, func(p *postgres.Store) (err error) {
 		v, err = f(p)
@@ -25,20 +25,20 @@ func fromAccount[T any](
 }
 
 // fromBox does the same as fromAccount, for the account of a mailbox.
-func fromBox[T any](
-	ctx context.Context, s *Store, op string, box mailbox.ID, f func(*postgres.Store) (T, error),
+func (s *Store) fromBox[T any](
+	ctx context.Context, op string, box mailbox.ID, f func(*postgres.Store) (T, error),
 ) (v T, err error) {
 	account, err := s.owner(ctx, op, box)
 	if err != nil {
 		return v, err
 	}
-	return fromAccount(ctx, s, op, account, f)
+	return s.fromAccount(ctx, op, account, f)
 }
 
 // fromBoth does the same as fromBox, for two mailboxes of one account. It refuses mailboxes of
 // different accounts: they may be on different shards, which cannot commit together.
-func fromBoth[T any](
-	ctx context.Context, s *Store, op string, one, other mailbox.ID, f func(*postgres.Store) (T, error),
+func (s *Store) fromBoth[T any](
+	ctx context.Context, op string, one, other mailbox.ID, f func(*postgres.Store) (T, error),
 ) (v T, err error) {
 	account, err := s.owner(ctx, op, one)
 	if err != nil {
@@ -51,13 +51,13 @@ func fromBoth[T any](
 	if err != nil {
 		return v, err
 	}
-	return fromAccount(ctx, s, op, account, f)
+	return s.fromAccount(ctx, op, account, f)
 }
 
 // Mailboxes
 
 func (s *Store) List(ctx context.Context, account mailbox.AccountID) ([]mailstore.Info, error) {
-	list, err := fromAccount(ctx, s, "list mailboxes", account, func(p *postgres.Store) ([]mailstore.Info, error) {
+	list, err := s.fromAccount(ctx, "list mailboxes", account, func(p *postgres.Store) ([]mailstore.Info, error) {
 		return p.List(ctx, account)
 	})
 	s.routes.addBoxes(list...)
@@ -66,7 +66,7 @@ func (s *Store) List(ctx context.Context, account mailbox.AccountID) ([]mailstor
 
 // ListName implements mailstore.Mail.
 func (s *Store) ListName(ctx context.Context, account mailbox.AccountID, name string) ([]mailstore.Info, error) {
-	list, err := fromAccount(ctx, s, "list mailboxes", account, func(p *postgres.Store) ([]mailstore.Info, error) {
+	list, err := s.fromAccount(ctx, "list mailboxes", account, func(p *postgres.Store) ([]mailstore.Info, error) {
 		return p.ListName(ctx, account, name)
 	})
 	s.routes.addBoxes(list...)
@@ -75,7 +75,7 @@ func (s *Store) ListName(ctx context.Context, account mailbox.AccountID, name st
 
 // ListBelow implements mailstore.Mail.
 func (s *Store) ListBelow(ctx context.Context, account mailbox.AccountID, parent string) ([]mailstore.Info, error) {
-	list, err := fromAccount(ctx, s, "list mailboxes", account, func(p *postgres.Store) ([]mailstore.Info, error) {
+	list, err := s.fromAccount(ctx, "list mailboxes", account, func(p *postgres.Store) ([]mailstore.Info, error) {
 		return p.ListBelow(ctx, account, parent)
 	})
 	s.routes.addBoxes(list...)
@@ -84,7 +84,7 @@ func (s *Store) ListBelow(ctx context.Context, account mailbox.AccountID, parent
 
 // ListLevel implements mailstore.Mail.
 func (s *Store) ListLevel(ctx context.Context, account mailbox.AccountID, parent string) ([]mailstore.Info, error) {
-	list, err := fromAccount(ctx, s, "list mailboxes", account, func(p *postgres.Store) ([]mailstore.Info, error) {
+	list, err := s.fromAccount(ctx, "list mailboxes", account, func(p *postgres.Store) ([]mailstore.Info, error) {
 		return p.ListLevel(ctx, account, parent)
 	})
 	s.routes.addBoxes(list...)
@@ -92,7 +92,7 @@ func (s *Store) ListLevel(ctx context.Context, account mailbox.AccountID, parent
 }
 
 func (s *Store) Lookup(ctx context.Context, account mailbox.AccountID, name string) (mailstore.Info, error) {
-	info, err := fromAccount(ctx, s, "find mailbox", account, func(p *postgres.Store) (mailstore.Info, error) {
+	info, err := s.fromAccount(ctx, "find mailbox", account, func(p *postgres.Store) (mailstore.Info, error) {
 		return p.Lookup(ctx, account, name)
 	})
 	s.routes.addBoxes(info)
@@ -102,7 +102,7 @@ func (s *Store) Lookup(ctx context.Context, account mailbox.AccountID, name stri
 func (s *Store) Create(
 	ctx context.Context, account mailbox.AccountID, name string, use []imap.MailboxAttr,
 ) (mailstore.Info, error) {
-	info, err := fromAccount(ctx, s, "create mailbox", account, func(p *postgres.Store) (mailstore.Info, error) {
+	info, err := s.fromAccount(ctx, "create mailbox", account, func(p *postgres.Store) (mailstore.Info, error) {
 		return p.Create(ctx, account, name, use)
 	})
 	s.routes.addBoxes(info)
@@ -128,7 +128,7 @@ func (s *Store) Subscribe(ctx context.Context, account mailbox.AccountID, name s
 }
 
 func (s *Store) Snapshot(ctx context.Context, box mailbox.ID) (*mailstore.Snapshot, error) {
-	return fromBox(ctx, s, "open mailbox", box, func(p *postgres.Store) (*mailstore.Snapshot, error) {
+	return s.fromBox(ctx, "open mailbox", box, func(p *postgres.Store) (*mailstore.Snapshot, error) {
 		return p.Snapshot(ctx, box)
 	})
 }
@@ -144,7 +144,7 @@ func (s *Store) ChangesSince(
 }
 
 func (s *Store) ClaimRecent(ctx context.Context, box mailbox.ID, upTo imap.UID) (imap.UID, error) {
-	return fromBox(ctx, s, "claim recent messages", box, func(p *postgres.Store) (imap.UID, error) {
+	return s.fromBox(ctx, "claim recent messages", box, func(p *postgres.Store) (imap.UID, error) {
 		return p.ClaimRecent(ctx, box, upTo)
 	})
 }
@@ -169,13 +169,13 @@ func (s *Store) SetPrivateSeen(ctx context.Context, box mailbox.ID, private bool
 }
 
 func (s *Store) Unseen(ctx context.Context, box mailbox.ID, guest mailbox.AccountID) (uint32, error) {
-	return fromBox(ctx, s, "count unseen messages", box, func(p *postgres.Store) (uint32, error) {
+	return s.fromBox(ctx, "count unseen messages", box, func(p *postgres.Store) (uint32, error) {
 		return p.Unseen(ctx, box, guest)
 	})
 }
 
 func (s *Store) Annotations(ctx context.Context, account mailbox.AccountID) ([]mailbox.Annotation, error) {
-	return fromAccount(ctx, s, "read annotations", account, func(p *postgres.Store) ([]mailbox.Annotation, error) {
+	return s.fromAccount(ctx, "read annotations", account, func(p *postgres.Store) ([]mailbox.Annotation, error) {
 		return p.Annotations(ctx, account)
 	})
 }
@@ -197,25 +197,25 @@ func (s *Store) SetSpecialUse(ctx context.Context, box mailbox.ID, use []imap.Ma
 func (s *Store) UpdateFlags(
 	ctx context.Context, box mailbox.ID, uids imap.UIDSet, u mailstore.FlagUpdate,
 ) (mailstore.Flagged, error) {
-	return fromBox(ctx, s, "store flags", box, func(p *postgres.Store) (mailstore.Flagged, error) {
+	return s.fromBox(ctx, "store flags", box, func(p *postgres.Store) (mailstore.Flagged, error) {
 		return p.UpdateFlags(ctx, box, uids, u)
 	})
 }
 
 func (s *Store) Expunge(ctx context.Context, box mailbox.ID, uids imap.UIDSet) (*mailbox.Change, error) {
-	return fromBox(ctx, s, "expunge", box, func(p *postgres.Store) (*mailbox.Change, error) {
+	return s.fromBox(ctx, "expunge", box, func(p *postgres.Store) (*mailbox.Change, error) {
 		return p.Expunge(ctx, box, uids)
 	})
 }
 
 func (s *Store) Copy(ctx context.Context, from, to mailbox.ID, uids imap.UIDSet) (mailstore.Copied, error) {
-	return fromBoth(ctx, s, "copy", from, to, func(p *postgres.Store) (mailstore.Copied, error) {
+	return s.fromBoth(ctx, "copy", from, to, func(p *postgres.Store) (mailstore.Copied, error) {
 		return p.Copy(ctx, from, to, uids)
 	})
 }
 
 func (s *Store) Move(ctx context.Context, from, to mailbox.ID, uids imap.UIDSet) (mailstore.Copied, error) {
-	return fromBoth(ctx, s, "move", from, to, func(p *postgres.Store) (mailstore.Copied, error) {
+	return s.fromBoth(ctx, "move", from, to, func(p *postgres.Store) (mailstore.Copied, error) {
 		return p.Move(ctx, from, to, uids)
 	})
 }
@@ -229,7 +229,7 @@ func (s *Store) Page(
 }
 
 func (s *Store) Body(ctx context.Context, box mailbox.ID, uid imap.UID) (mailstore.Body, error) {
-	return fromBox(ctx, s, "read body", box, func(p *postgres.Store) (mailstore.Body, error) {
+	return s.fromBox(ctx, "read body", box, func(p *postgres.Store) (mailstore.Body, error) {
 		return p.Body(ctx, box, uid)
 	})
 }
@@ -237,7 +237,7 @@ func (s *Store) Body(ctx context.Context, box mailbox.ID, uid imap.UID) (mailsto
 // Kept messages
 
 func (s *Store) KeptMailboxes(ctx context.Context, account mailbox.AccountID) ([]mailstore.Info, error) {
-	return fromAccount(ctx, s, "list deleted messages", account, func(p *postgres.Store) ([]mailstore.Info, error) {
+	return s.fromAccount(ctx, "list deleted messages", account, func(p *postgres.Store) ([]mailstore.Info, error) {
 		return p.KeptMailboxes(ctx, account)
 	})
 }
@@ -251,19 +251,19 @@ func (s *Store) KeptPage(
 }
 
 func (s *Store) KeptBody(ctx context.Context, kept mailbox.ID, uid imap.UID) (mailstore.Body, error) {
-	return fromBox(ctx, s, "read body", kept, func(p *postgres.Store) (mailstore.Body, error) {
+	return s.fromBox(ctx, "read body", kept, func(p *postgres.Store) (mailstore.Body, error) {
 		return p.KeptBody(ctx, kept, uid)
 	})
 }
 
 func (s *Store) RestoreKept(ctx context.Context, kept, to mailbox.ID, uids imap.UIDSet) (mailstore.Copied, error) {
-	return fromBoth(ctx, s, "restore messages", kept, to, func(p *postgres.Store) (mailstore.Copied, error) {
+	return s.fromBoth(ctx, "restore messages", kept, to, func(p *postgres.Store) (mailstore.Copied, error) {
 		return p.RestoreKept(ctx, kept, to, uids)
 	})
 }
 
 func (s *Store) DeleteKept(ctx context.Context, kept mailbox.ID, uids imap.UIDSet) (int, error) {
-	return fromBox(ctx, s, "delete messages for good", kept, func(p *postgres.Store) (int, error) {
+	return s.fromBox(ctx, "delete messages for good", kept, func(p *postgres.Store) (int, error) {
 		return p.DeleteKept(ctx, kept, uids)
 	})
 }
@@ -271,7 +271,7 @@ func (s *Store) DeleteKept(ctx context.Context, kept mailbox.ID, uids imap.UIDSe
 // Search indexes. A move does not copy them: the new shard builds them again.
 
 func (s *Store) Index(ctx context.Context, box mailbox.ID) (mailstore.Index, error) {
-	return fromBox(ctx, s, "read index", box, func(p *postgres.Store) (mailstore.Index, error) {
+	return s.fromBox(ctx, "read index", box, func(p *postgres.Store) (mailstore.Index, error) {
 		return p.Index(ctx, box)
 	})
 }
@@ -307,7 +307,7 @@ func (s *Store) Unindexed(
 // Users
 
 func (s *Store) Quota(ctx context.Context, account mailbox.AccountID) (mailbox.Quota, error) {
-	return fromAccount(ctx, s, "read quota", account, func(p *postgres.Store) (mailbox.Quota, error) {
+	return s.fromAccount(ctx, "read quota", account, func(p *postgres.Store) (mailbox.Quota, error) {
 		return p.Quota(ctx, account)
 	})
 }
@@ -329,13 +329,13 @@ func (s *Store) RecountQuota(
 }
 
 func (s *Store) URLKeys(ctx context.Context, account mailbox.AccountID) ([]byte, error) {
-	return fromAccount(ctx, s, "read URL keys", account, func(p *postgres.Store) ([]byte, error) {
+	return s.fromAccount(ctx, "read URL keys", account, func(p *postgres.Store) ([]byte, error) {
 		return p.URLKeys(ctx, account)
 	})
 }
 
 func (s *Store) ReplaceURLKeys(ctx context.Context, account mailbox.AccountID, old, renewed []byte) ([]byte, error) {
-	return fromAccount(ctx, s, "replace URL keys", account, func(p *postgres.Store) ([]byte, error) {
+	return s.fromAccount(ctx, "replace URL keys", account, func(p *postgres.Store) ([]byte, error) {
 		return p.ReplaceURLKeys(ctx, account, old, renewed)
 	})
 }

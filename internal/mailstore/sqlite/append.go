@@ -41,7 +41,7 @@ func (s *Store) Append(ctx context.Context, id mailbox.ID, messages []mailstore.
 		return mailstore.Appended{}, err
 	}
 	s.wal.pace(len(list))
-	a, err := writeOne(ctx, s, op, func(t *tx) (a mailstore.Appended, err error) {
+	a, err := s.writeOne(ctx, op, func(t *tx) (a mailstore.Appended, err error) {
 		b, err := findBox(t.c, op, id)
 		if err != nil {
 			return a, err
@@ -183,7 +183,7 @@ func (s *Store) Replace(
 	if err != nil {
 		return mailstore.Replaced{}, err
 	}
-	r, err := writeOne(ctx, s, op, func(t *tx) (r mailstore.Replaced, err error) {
+	r, err := s.writeOne(ctx, op, func(t *tx) (r mailstore.Replaced, err error) {
 		src, dst, err := findEnds(t.c, op, from, to)
 		if err != nil {
 			return r, err

@@ -15,7 +15,7 @@ import (
 
 func rootPage(t *testing.T, s *Store, table string) int64 {
 	t.Helper()
-	page, err := readOne(t.Context(), s, "test", func(c *sqlite3.Conn) (int64, error) {
+	page, err := s.readOne(t.Context(), "test", func(c *sqlite3.Conn) (int64, error) {
 		return integer(c, `SELECT rootpage FROM sqlite_schema WHERE name = ?`, table)
 	})
 	noError(t, err)

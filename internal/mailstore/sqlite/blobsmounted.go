@@ -78,7 +78,7 @@ func (s *Store) checkBlobsCurrent(ctx context.Context) error {
 	if s.o.Files != nil || loadErr != nil { // claimBlobs reports the error
 		return nil
 	}
-	outdated, err := readOne(ctx, s, "open blobs", func(c *sqlite3.Conn) (bool, error) {
+	outdated, err := s.readOne(ctx, "open blobs", func(c *sqlite3.Conn) (bool, error) {
 		if r == nil {
 			return s.lacksBlobSince(ctx, c, lastChange(filepath.Join(s.o.Dir, blobsName)).Add(time.Second))
 		}

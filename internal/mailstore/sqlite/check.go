@@ -116,7 +116,7 @@ func (c *checker) mailboxes() error {
 		box int64
 	}
 	scan := func(r *sqlite3.Stmt) entry { return entry{firstID[mailbox.ID](r), r.Int(1)} }
-	boxes, err := readAll(c.ctx, c.s, opCheck, `SELECT id, box FROM mailboxes ORDER BY account, name`, scan)
+	boxes, err := c.s.readAll(c.ctx, opCheck, `SELECT id, box FROM mailboxes ORDER BY account, name`, scan)
 	if err != nil {
 		return err
 	}
@@ -135,7 +135,7 @@ func (c *checker) mailboxes() error {
 
 // accounts compares each account's usage with its messages and keywords.
 func (c *checker) accounts() error {
-	ids, err := readAll(c.ctx, c.s, opCheck, `SELECT id FROM accounts ORDER BY account`, firstID[mailbox.AccountID])
+	ids, err := c.s.readAll(c.ctx, opCheck, `SELECT id FROM accounts ORDER BY account`, firstID[mailbox.AccountID])
 	if err != nil {
 		return err
 	}
@@ -173,7 +173,7 @@ const wrongSums = `SELECT q.name, s.storage, s.messages, s.mailboxes, s.accounts
 // shared compares the usage of each shared quota with its accounts. Triggers of the database update
 // this usage, so it is wrong only after a fault of the database.
 func (c *checker) shared() error {
-	wrong, err := readAll(c.ctx, c.s, opCheck, wrongSums, firstText)
+	wrong, err := c.s.readAll(c.ctx, opCheck, wrongSums, firstText)
 	if err != nil || len(wrong) == 0 {
 		return err
 	}
@@ -206,7 +206,7 @@ func (c *checker) kept() error {
 		box               int64
 		recorded, counted mailbox.QuotaUsage
 	}
-	list, err := readAll(c.ctx, c.s, opCheck, wrongKept, func(r *sqlite3.Stmt) fault {
+	list, err := c.s.readAll(c.ctx, opCheck, wrongKept, func(r *sqlite3.Stmt) fault {
 		return fault{
 			box:      r.Int(0),
 			recorded: mailbox.QuotaUsage{Messages: r.Int(1), Storage: r.Int(2)},

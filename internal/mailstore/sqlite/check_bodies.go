@@ -80,7 +80,7 @@ func bodyName(body int64) string {
 
 // owners compares the bodies with the messages that have them.
 func (c *checker) owners() error {
-	list, err := readAll(c.ctx, c.s, opCheck, ownersQuery, scanOwnership)
+	list, err := c.s.readAll(c.ctx, opCheck, ownersQuery, scanOwnership)
 	if err != nil {
 		return err
 	}
@@ -173,7 +173,7 @@ func (c *checker) bodiesAfter(number int64) ([]storedBody, error) {
 		FROM contents c` + bodyJoins + `
 		WHERE c.body > ? AND coalesce(b.body, p.number) IS NOT NULL
 		ORDER BY c.body LIMIT ?`
-	return readAll(c.ctx, c.s, opCheck, query, func(r *sqlite3.Stmt) (b storedBody) {
+	return c.s.readAll(c.ctx, opCheck, query, func(r *sqlite3.Stmt) (b storedBody) {
 		b.number = r.Int(0)
 		b.EmailID = bytes.Clone(r.Bytes(1))
 		b.Structure = bytes.Clone(r.Bytes(2))
@@ -217,7 +217,7 @@ func (c *checker) origin(body int64, id blob.ID) (text string) {
 
 // owned reports whether a body has the blob.
 func (c *checker) owned(id blob.ID) (bool, error) {
-	return readOne(c.ctx, c.s, opCheck, func(db *sqlite3.Conn) (bool, error) {
+	return c.s.readOne(c.ctx, opCheck, func(db *sqlite3.Conn) (bool, error) {
 		return hasRow(db, `SELECT 1 FROM bodies WHERE blob = ?`, id[:])
 	})
 }

@@ -18,7 +18,7 @@ import (
 // bundles checks the bundles of all boxes. A deleted mailbox keeps its box while its messages can be
 // restored; only then does the box move to dead_boxes, which are not checked.
 func (c *checker) bundles() error {
-	boxes, err := readAll(c.ctx, c.s, opCheck, `SELECT box FROM bundles EXCEPT SELECT box FROM dead_boxes`, firstInt)
+	boxes, err := c.s.readAll(c.ctx, opCheck, `SELECT box FROM bundles EXCEPT SELECT box FROM dead_boxes`, firstInt)
 	if err != nil {
 		return err
 	}

@@ -31,7 +31,7 @@ func (c *checker) foundDamage(format string, args ...any) {
 
 // database lets SQLite check the structure of its file.
 func (c *checker) database() error {
-	list, err := readAll(c.ctx, c.s, opCheck, `PRAGMA integrity_check(100)`, firstText)
+	list, err := c.s.readAll(c.ctx, opCheck, `PRAGMA integrity_check(100)`, firstText)
 	for _, msg := range list {
 		if msg != "ok" {
 			c.foundDamage("database: %s", msg)
@@ -75,7 +75,7 @@ func (c *checker) references() error {
 	if !c.repair {
 		return nil
 	}
-	detached, err := readOne(c.ctx, c.s, opCheck, detachedBodies)
+	detached, err := c.s.readOne(c.ctx, opCheck, detachedBodies)
 	if len(detached) > 0 {
 		c.foundDamage("messages have lost their bodies, which are still there: nothing is repaired")
 	}

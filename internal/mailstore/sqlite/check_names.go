@@ -29,7 +29,7 @@ func missingNames(c *sqlite3.Conn) ([]string, error) {
 
 // names reports missingNames. They end a repair, which would make the counts agree with the loss.
 func (c *checker) names() error {
-	faults, err := readOne(c.ctx, c.s, opCheck, missingNames)
+	faults, err := c.s.readOne(c.ctx, opCheck, missingNames)
 	for _, fault := range faults {
 		c.foundDamage("%s", fault)
 	}

@@ -20,7 +20,7 @@ func TestRepairKeepsDetachedBody(t *testing.T) {
 					t.Errorf("repaired: %+v", f)
 				}
 			}
-			bodies, err := readAll(t.Context(), s, opCheck, `SELECT preview FROM contents`, firstText)
+			bodies, err := s.readAll(t.Context(), opCheck, `SELECT preview FROM contents`, firstText)
 			if err != nil || len(bodies) != 3 {
 				t.Errorf("%d bodies are left: %v", len(bodies), err)
 			}

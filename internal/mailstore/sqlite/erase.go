@@ -58,7 +58,7 @@ func (s *Store) eraseBlobs(ctx context.Context) (remains []string, err error) {
 	if err := s.clearBlobs(ctx); err != nil {
 		return nil, err
 	}
-	waiting, err := readOne(ctx, s, opErase, func(c *sqlite3.Conn) (bool, error) { return hasRow(c, `SELECT 1 FROM dead_blobs`) })
+	waiting, err := s.readOne(ctx, opErase, func(c *sqlite3.Conn) (bool, error) { return hasRow(c, `SELECT 1 FROM dead_blobs`) })
 	if err != nil || !waiting {
 		return nil, err
 	}

@@ -16,7 +16,7 @@ import (
 func (s *Store) Expunge(ctx context.Context, id mailbox.ID, uids imap.UIDSet) (*mailbox.Change, error) {
 	const op = "expunge"
 	s.wal.pace(int(min(uidset.Count(uids), manyMessages)))
-	c, err := writeOne(ctx, s, op, func(t *tx) (*mailbox.Change, error) {
+	c, err := s.writeOne(ctx, op, func(t *tx) (*mailbox.Change, error) {
 		b, err := findBox(t.c, op, id)
 		if err != nil || b.Counts.Deleted == 0 {
 			return nil, err

@@ -43,7 +43,7 @@ func (s *Store) trimExpunged(ctx context.Context) error {
 	before := s.cleaner.Now(time.Now()).Add(-s.o.ExpungeRetention).Unix()
 	var lastBox int64
 	for {
-		list, err := readAll(ctx, s, op, expiredExpunges, scan, lastBox, before, aboveAllModSeqs, maintenanceStep)
+		list, err := s.readAll(ctx, op, expiredExpunges, scan, lastBox, before, aboveAllModSeqs, maintenanceStep)
 		if err != nil {
 			return err
 		}

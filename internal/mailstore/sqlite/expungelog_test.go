@@ -46,7 +46,7 @@ func TestTrimExpunged(t *testing.T) {
 	}
 	scan := func(r *sqlite3.Stmt) int64 { return r.Int(0) }
 	for i, c := range cases {
-		got, err := readAll(t.Context(), s, "test", `SELECT modseq FROM expunged WHERE box = ? ORDER BY modseq`, scan, i+1)
+		got, err := s.readAll(t.Context(), "test", `SELECT modseq FROM expunged WHERE box = ? ORDER BY modseq`, scan, i+1)
 		if err != nil || !slices.Equal(got, c.want) {
 			t.Errorf("mailbox %d, %s: got the ModSeqs %v, %v; want %v", i+1, c.name, got, err, c.want)
 		}

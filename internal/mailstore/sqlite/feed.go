@@ -47,7 +47,7 @@ func (s *Store) feedEnd(c *sqlite3.Conn) (feedPosition, error) {
 
 // FeedEnd implements mailstore.Feed.
 func (s *Store) FeedEnd(ctx context.Context) (mailstore.Cursor, error) {
-	p, err := readOne(ctx, s, "read feed", s.feedEnd)
+	p, err := s.readOne(ctx, "read feed", s.feedEnd)
 	return p.cursor(), err
 }
 

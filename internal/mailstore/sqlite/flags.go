@@ -17,7 +17,7 @@ import (
 func (s *Store) UpdateFlags(ctx context.Context, id mailbox.ID, uids imap.UIDSet, u mailstore.FlagUpdate) (mailstore.Flagged, error) {
 	const op = "store flags"
 	s.wal.pace(int(min(uidset.Count(uids), manyMessages)))
-	return writeOne(ctx, s, op, func(t *tx) (mailstore.Flagged, error) { return t.updateFlags(op, id, uids, u) })
+	return s.writeOne(ctx, op, func(t *tx) (mailstore.Flagged, error) { return t.updateFlags(op, id, uids, u) })
 }
 
 func (t *tx) updateFlags(op string, id mailbox.ID, uids imap.UIDSet, u mailstore.FlagUpdate) (out mailstore.Flagged, err error) {

@@ -61,7 +61,7 @@ func (s *Store) LeaseGroup(ctx context.Context, name, holder string, ttl time.Du
 	if err := semantics.CheckGroup(op, name); err != nil {
 		return nil, err
 	}
-	g, err := readOne(ctx, s, op, func(c *sqlite3.Conn) (group, error) { return s.findGroup(c, name) })
+	g, err := s.readOne(ctx, op, func(c *sqlite3.Conn) (group, error) { return s.findGroup(c, name) })
 	if err != nil {
 		return nil, err
 	}

@@ -107,7 +107,7 @@ func (s *Store) ChangeIndex(ctx context.Context, id mailbox.ID, change mailstore
 	// The next blocks reuse the pages of the removed ones, so an import does not inflate the file.
 	// After an error, maintenance does this work.
 	for more := len(change.Remove) > 0; more; {
-		more, _ = writeOne(ctx, s, op, (*tx).clearIndex)
+		more, _ = s.writeOne(ctx, op, (*tx).clearIndex)
 	}
 	return nil
 }
@@ -171,7 +171,7 @@ func (s *Store) Unindexed(ctx context.Context, _ string, after mailbox.ID, waiti
 		FROM mailboxes m LEFT JOIN indexes i ON i.box = m.box
 		WHERE m.id > ? AND length(m.id) = 16 AND m.uidnext - 1 - coalesce(i.done, 0) >= ?
 		ORDER BY m.id LIMIT ?`
-	return readAll(ctx, s, "find unindexed mailboxes", query, firstID[mailbox.ID], after[:], waiting, limit)
+	return s.readAll(ctx, "find unindexed mailboxes", query, firstID[mailbox.ID], after[:], waiting, limit)
 }
 
 // clearIndex removes some parts of a block that is no longer needed.

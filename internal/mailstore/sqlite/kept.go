@@ -67,7 +67,7 @@ func (s *Store) KeptBody(ctx context.Context, id mailbox.ID, uid imap.UID) (mail
 // RestoreKept implements mailstore.DeletedMail.
 func (s *Store) RestoreKept(ctx context.Context, id, to mailbox.ID, uids imap.UIDSet) (mailstore.Copied, error) {
 	const op = "restore messages"
-	return writeOne(ctx, s, op, func(t *tx) (out mailstore.Copied, err error) {
+	return s.writeOne(ctx, op, func(t *tx) (out mailstore.Copied, err error) {
 		dst, err := findBox(t.c, op, to)
 		if err != nil {
 			return out, err
@@ -101,7 +101,7 @@ func (s *Store) RestoreKept(ctx context.Context, id, to mailbox.ID, uids imap.UI
 // DeleteKept implements mailstore.DeletedMail.
 func (s *Store) DeleteKept(ctx context.Context, id mailbox.ID, uids imap.UIDSet) (int, error) {
 	const op = "delete messages for good"
-	deleted, err := writeOne(ctx, s, op, func(t *tx) (int, error) {
+	deleted, err := s.writeOne(ctx, op, func(t *tx) (int, error) {
 		k, list, err := t.keptRows(op, id, uids)
 		if err != nil {
 			return len(list), err

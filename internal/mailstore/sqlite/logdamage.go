@@ -114,7 +114,7 @@ func (s *Store) noticeLostLog(ctx context.Context, mark *logMark) error {
 	if mark == nil || exists(pending) {
 		return nil
 	}
-	h, err := readOne(ctx, s, "read history", historyOf)
+	h, err := s.readOne(ctx, "read history", historyOf)
 	if err != nil || !mark.provesLoss(h) {
 		return err
 	}

@@ -101,7 +101,7 @@ func (s *Store) startMarker(ctx context.Context) {
 }
 
 func (s *Store) newMarker(ctx context.Context) (*marker, error) {
-	h, err := readOne(ctx, s, "read history", historyOf)
+	h, err := s.readOne(ctx, "read history", historyOf)
 	if err != nil {
 		return nil, err
 	}

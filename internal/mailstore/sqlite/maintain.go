@@ -111,7 +111,7 @@ func (s *Store) runTasks(ctx context.Context, tasks ...func(*tx) (more bool, err
 		for more := true; more; {
 			s.wal.pace(maintenanceStep)
 			var err error
-			more, err = writeOne(ctx, s, "maintain", task)
+			more, err = s.writeOne(ctx, "maintain", task)
 			if err != nil {
 				return err
 			}
@@ -170,7 +170,7 @@ func (t *tx) clearAccount() (more bool, err error) {
 // measureFeed computes the size of the feed. The writer then keeps it up to date.
 func (s *Store) measureFeed(ctx context.Context) error {
 	const op = "measure feed"
-	size, err := readOne(ctx, s, op, func(c *sqlite3.Conn) (int64, error) {
+	size, err := s.readOne(ctx, op, func(c *sqlite3.Conn) (int64, error) {
 		return integer(c, `SELECT coalesce(sum(length(event)), 0) FROM feed`)
 	})
 	if err != nil {
@@ -255,7 +255,7 @@ func (s *Store) clearBlobs(ctx context.Context) error {
 	defer s.keepBlobs.Unlock()
 	// The writer's goroutine runs this function. The same goroutine stores the messages of drafts.
 	// So a blob that has no draft now never gets a message again.
-	ids, err := writeOne(ctx, s, op, func(t *tx) ([]blob.ID, error) {
+	ids, err := s.writeOne(ctx, op, func(t *tx) ([]blob.ID, error) {
 		// The bodies of other recipients may have the same blob.
 		t.Exec(`DELETE FROM dead_blobs WHERE EXISTS (SELECT 1 FROM bodies b WHERE b.blob = dead_blobs.blob)`)
 		ids, err := collect(t.c, `SELECT blob FROM dead_blobs`, firstID[blob.ID])

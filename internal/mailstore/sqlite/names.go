@@ -151,7 +151,7 @@ func (t *tx) deleteBox(b *box, by string) error {
 // writer.
 func (s *Store) ClaimRecent(ctx context.Context, id mailbox.ID, upTo imap.UID) (imap.UID, error) {
 	const op = "claim recent messages"
-	b, err := readOne(ctx, s, op, func(c *sqlite3.Conn) (box, error) { return findBox(c, op, id) })
+	b, err := s.readOne(ctx, op, func(c *sqlite3.Conn) (box, error) { return findBox(c, op, id) })
 	if err != nil || b.RecentFrom >= upTo {
 		return b.RecentFrom, err
 	}

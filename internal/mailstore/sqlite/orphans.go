@@ -30,7 +30,7 @@ func (s *Store) findOrphans(ctx context.Context) error {
 		return err
 	}
 	// A damaged index would hide the messages of these blobs.
-	verdict, err := readAll(ctx, s, opOrphans, `PRAGMA integrity_check(bodies)`, firstText)
+	verdict, err := s.readAll(ctx, opOrphans, `PRAGMA integrity_check(bodies)`, firstText)
 	if err != nil {
 		return err
 	}
@@ -66,14 +66,14 @@ func (s *Store) quarantine(ctx context.Context, survey cleanup.Survey) (r *clean
 
 // orphansAmong returns those of the blobs that belong to no message.
 func (s *Store) orphansAmong(ctx context.Context, ids []blob.ID) ([]blob.ID, error) {
-	suspects, err := readOne(ctx, s, opOrphans, func(c *sqlite3.Conn) ([]blob.ID, error) { return s.unowned(c, ids) })
+	suspects, err := s.readOne(ctx, opOrphans, func(c *sqlite3.Conn) ([]blob.ID, error) { return s.unowned(c, ids) })
 	if err != nil || len(suspects) == 0 {
 		return nil, err
 	}
 	// A draft may end while its message is still being committed, if the caller of Append no longer
 	// waits. The writer runs this function after that commit. So a blob that belongs to no message
 	// now will never belong to one.
-	return writeOne(ctx, s, opOrphans, func(t *tx) ([]blob.ID, error) { return s.unowned(t.c, suspects) })
+	return s.writeOne(ctx, opOrphans, func(t *tx) ([]blob.ID, error) { return s.unowned(t.c, suspects) })
 }
 
 // unowned returns those blobs that belong to no message and no draft, and are not marked for

@@ -66,7 +66,7 @@ func historyOf(c *sqlite3.Conn) (h cleanup.History, err error) {
 func (s *Store) withHistory(ctx context.Context, f func(cleanup.History) error) error {
 	s.cleaning.Lock()
 	defer s.cleaning.Unlock()
-	h, err := readOne(ctx, s, "read history", historyOf)
+	h, err := s.readOne(ctx, "read history", historyOf)
 	if err != nil {
 		return err
 	}

@@ -90,7 +90,7 @@ func execAll(c *sqlite3.Conn, list ...string) error {
 }
 
 // readOne is Store.read for a function with a result.
-func readOne[T any](ctx context.Context, s *Store, op string, f func(*sqlite3.Conn) (T, error)) (out T, err error) {
+func (s *Store) readOne[T any](ctx context.Context, op string, f func(*sqlite3.Conn) (T, error)) (out T, err error) {
 	err = s.read(ctx, op, func(c *sqlite3.Conn) (err error) {
 		out, err = f(c)
 		return err
@@ -99,12 +99,12 @@ func readOne[T any](ctx context.Context, s *Store, op string, f func(*sqlite3.Co
 }
 
 // readAll is collect in a snapshot of its own.
-func readAll[T any](ctx context.Context, s *Store, op, sql string, scan func(*sqlite3.Stmt) T, args ...any) ([]T, error) {
-	return readOne(ctx, s, op, func(c *sqlite3.Conn) ([]T, error) { return collect(c, sql, scan, args...) })
+func (s *Store) readAll[T any](ctx context.Context, op, sql string, scan func(*sqlite3.Stmt) T, args ...any) ([]T, error) {
+	return s.readOne(ctx, op, func(c *sqlite3.Conn) ([]T, error) { return collect(c, sql, scan, args...) })
 }
 
 // writeOne is Store.write for a function with a result. After an error the result is zero.
-func writeOne[T any](ctx context.Context, s *Store, op string, run func(*tx) (T, error)) (T, error) {
+func (s *Store) writeOne[T any](ctx context.Context, op string, run func(*tx) (T, error)) (T, error) {
 	var out T
 	err := s.write(ctx, op, func(t *tx) (err error) {
 		out, err = run(t)

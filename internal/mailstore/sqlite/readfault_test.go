@@ -50,7 +50,7 @@ func storeWithFeed(t *testing.T) (dir string, inbox mailbox.ID, feedPage int64) 
 	s := open(t, Options{})
 	_, inbox = account(t, s, "ada")
 	add(t, s, inbox, mail(1, 100))
-	feedPage, err := readOne(t.Context(), s, "find feed", func(c *sqlite3.Conn) (int64, error) {
+	feedPage, err := s.readOne(t.Context(), "find feed", func(c *sqlite3.Conn) (int64, error) {
 		return integer(c, `SELECT (rootpage - 1) * page_size FROM sqlite_schema, pragma_page_size WHERE name = 'feed'`)
 	})
 	if err != nil {

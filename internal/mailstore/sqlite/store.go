@@ -268,7 +268,7 @@ func (s *Store) identify(ctx context.Context) error {
 			s.line = uint64(r.Int(1))
 		})
 	}
-	if found, err := readOne(ctx, s, op, read); found || err != nil {
+	if found, err := s.readOne(ctx, op, read); found || err != nil {
 		return err
 	}
 	return s.write(ctx, op, func(t *tx) error {

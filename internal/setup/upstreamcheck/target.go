@@ -82,7 +82,7 @@ func usedServer(ctx context.Context, c *config.Config, user string) (admin.UserS
 		return admin.UserServer{}, nil
 	}
 	defer client.Close()
-	return admin.Do(ctx, client.Service, admin.ServerOf{User: user})
+	return client.Service.Do(ctx, admin.ServerOf{User: user})
 }
 
 // userPatterns lists the patterns of the user names that belong to each backend, for an error.

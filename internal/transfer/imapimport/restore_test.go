@@ -81,7 +81,7 @@ func (s *site) restoreStore() {
 
 func (s *site) restoreUser() {
 	s.must(s.db.RemoveUser(s.Context(), "ada"))
-	_, err := admin.Do(s.Context(), s.service, admin.RestoreUserFrom{Folder: s.backups, User: "ada"})
+	_, err := s.service.Do(s.Context(), admin.RestoreUserFrom{Folder: s.backups, User: "ada"})
 	s.must(err)
 	s.findAccount()
 }
