@@ -96,7 +96,7 @@ type connectionList struct {
 
 func listConnections(ctx context.Context, s *admin.Service, args arguments) (any, error) {
 	list := connectionList{Connections: []admin.Connection{}}
-	request := admin.ListConnections{Selection: admin.Selection{User: args.user}}
+	request := admin.ListConnections{User: args.user}
 	err := s.Each(ctx, request, func(item admin.ConnectionItem) {
 		if item.Connection != nil {
 			list.Connections = append(list.Connections, *item.Connection)
@@ -107,11 +107,11 @@ func listConnections(ctx context.Context, s *admin.Service, args arguments) (any
 }
 
 func kick(ctx context.Context, s *admin.Service, args arguments) (any, error) {
-	return s.Do(ctx, admin.Disconnect{Selection: admin.Selection{User: args.user}})
+	return s.Do(ctx, admin.Disconnect{User: args.user})
 }
 
 func listLockouts(ctx context.Context, s *admin.Service, args arguments) (any, error) {
-	list, err := s.Do(ctx, admin.ListLockouts{Selection: admin.Selection{User: args.user}})
+	list, err := s.Do(ctx, admin.ListLockouts{User: args.user})
 	if list.Lockouts == nil {
 		list.Lockouts = []auth.Lockout{} // not null in JSON
 	}

@@ -3,7 +3,7 @@ package httpapi
 import (
 	"bytes"
 	"cmp"
-	"encoding/json"
+	"encoding/json/v2"
 	"io"
 	"net/http"
 	"net/url"
@@ -99,14 +99,7 @@ func readFields(body io.Reader) (fields map[string]any, err error) {
 		return nil, err
 	}
 	if err := json.Unmarshal(text, &fields); err != nil {
-		return nil, badRequest("the body is not a JSON object")
+		return nil, badRequest("the body is not a JSON object in UTF-8 with unique fields")
 	}
 	return fields, nil
-}
-
-func writeJSON(w http.ResponseWriter, status int, answer any) {
-	w.Header().Set("Content-Type", "application/json")
-	w.Header().Set("Cache-Control", "no-store")
-	w.WriteHeader(status)
-	json.NewEncoder(w).Encode(answer) // fails only if the client has gone
 }
