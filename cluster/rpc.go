@@ -128,11 +128,11 @@ func (r *rpc) end(c *call, err error) {
 	close(c.done)
 	r.remove(func(o *outgoing) bool { return o == c.request })
 	if c.request.begun {
-		r.outgoing = append(r.outgoing, &outgoing{rpcFrame: rpcFrame{
+		r.outgoing = append(r.outgoing, &outgoing{
 			kind:   cancelFrame,
 			caller: r.instance,
 			number: c.number,
-		}})
+		})
 		r.wake()
 	}
 }

@@ -250,7 +250,7 @@ func TestRepliesWaitForRoom(t *testing.T) {
 	cancel()
 	n.work.Wait()
 	d.streamEnded()
-	if full := d.reply(&outgoing{rpcFrame: rpcFrame{kind: replyFrame}}, 0); full != nil || d.replyBytesOut != 0 || !d.idle() {
+	if full := d.reply(&outgoing{kind: replyFrame}, 0); full != nil || d.replyBytesOut != 0 || !d.idle() {
 		t.Error("a reply is still queued after the stream ended")
 	}
 }
@@ -302,7 +302,7 @@ func TestEventsBetweenReplies(t *testing.T) {
 	defer sending.Wait()
 	defer cancel()
 	d := p.rpc
-	d.reply(&outgoing{rpcFrame: rpcFrame{kind: replyFrame, caller: 7, number: 1}, whole: make([]byte, MaxReply)}, 0)
+	d.reply(&outgoing{kind: replyFrame, caller: 7, number: 1, whole: make([]byte, MaxReply)}, 0)
 	pieces := 0
 	// next returns a description of the next frame, without heartbeats.
 	next := func() string {
@@ -337,7 +337,7 @@ func TestEventsBetweenReplies(t *testing.T) {
 			t.Fatalf("%s, %s", a, b)
 		}
 	}
-	d.reply(&outgoing{rpcFrame: rpcFrame{kind: replyFrame, caller: 7, number: 2}, whole: []byte("a")}, 0)
+	d.reply(&outgoing{kind: replyFrame, caller: 7, number: 2, whole: []byte("a")}, 0)
 	if list := []string{next(), next(), next()}; !slices.Contains(list, "reply 2") {
 		t.Errorf("%v", list)
 	}

@@ -164,7 +164,7 @@ func (s *rpcServer) start(r *request) {
 
 // reply queues a reply, and waits for room if there is none.
 func (s *rpcServer) reply(ctx context.Context, r *request, reply []byte) error {
-	o := &outgoing{rpcFrame: rpcFrame{kind: replyFrame, caller: r.caller, number: r.number}, whole: reply}
+	o := &outgoing{kind: replyFrame, caller: r.caller, number: r.number, whole: reply}
 	for {
 		if err := ctx.Err(); err != nil {
 			return err

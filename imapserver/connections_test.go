@@ -387,7 +387,7 @@ func (a *shapedAuth) Authenticate(ctx context.Context, remote netip.Addr, c auth
 func (h *host) shaped() func(shape func(*auth.Login)) *client {
 	h.t.Helper()
 	h.shutdown()
-	a := &shapedAuth{fakeAuth: fakeAuth{store: h.store}}
+	a := &shapedAuth{store: h.store}
 	h.options.Auth = a
 	var err error
 	if h.server, err = imapserver.New(h.options); err != nil {

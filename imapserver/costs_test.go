@@ -215,7 +215,7 @@ func TestListOfSomeNames(t *testing.T) {
 	}
 	const names = "a a/ a/x a/y a0 b b/c inbox inbox/e gone gone/below none"
 	const patterns = "% a% i% /% a/% a/* a/x% a0/% b/% b/* b/%/d b/c/% inbox/% gone/% none/*"
-	for _, name := range strings.Fields(names + " " + patterns) {
+	for name := range strings.FieldsSeq(names + " " + patterns) {
 		for _, form := range []string{
 			`LIST "" (%s)`,
 			`LIST (SUBSCRIBED RECURSIVEMATCH) "" (%s)`,

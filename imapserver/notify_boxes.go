@@ -221,7 +221,7 @@ func (n *nameChanges) responses() []imap.ListData {
 	for _, name := range slices.Sorted(maps.Keys(n.affected)) {
 		now := n.present[name]
 		if now == nil {
-			now = &listed{Info: mailstore.Info{Name: name}}
+			now = &listed{Name: name}
 		}
 		list = append(list, imap.ListData{
 			Mailbox: name,

@@ -12,7 +12,7 @@ import (
 func TestOffers(t *testing.T) {
 	srv := new(Server)
 	srv.SetPolicy(Policy{HideCapabilities: []string{"PREVIEW", "XHIDDEN"}})
-	c := &conn{client: client{srv: srv}}
+	c := &conn{srv: srv}
 	backend := imap.CapSet{"XLIST": {}, "XHIDDEN": {}, "APPENDLIMIT=100": {}, "SNIPPET=FUZZY": {}}
 	offers := c.Offers(mailstore.Replacing, backend)
 	for name, want := range map[imap.Cap]bool{

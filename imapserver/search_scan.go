@@ -14,7 +14,6 @@ import (
 	"github.com/starling-mail/starling/internal/format/message"
 	"github.com/starling-mail/starling/internal/format/uidset"
 	"github.com/starling-mail/starling/internal/mailstore"
-	"github.com/starling-mail/starling/internal/tracker"
 	"github.com/starling-mail/starling/mailbox"
 )
 
@@ -236,7 +235,7 @@ func (s *search) evaluate(ctx context.Context, stage searchStage, uids imap.UIDS
 // matchRow adds the message of row to result if it matches all keys.
 func (s *search) matchRow(keys matchers, row *mailstore.Row, result *found) error {
 	m := &s.current
-	*m = candidate{search: s, row: row, FlagRow: tracker.FlagRow{UID: row.UID, ModSeq: row.ModSeq, Flags: row.Flags}}
+	*m = candidate{search: s, row: row, UID: row.UID, ModSeq: row.ModSeq, Flags: row.Flags}
 	defer m.close()
 	ok, err := keys.all(m)
 	switch mailbox.KindOf(err) {

@@ -204,11 +204,11 @@ func (r *sortReader) add(batch *sorting.Batch, m sorting.Message) error {
 var errSortMemory = no(imap.ResponseCodeLimit, "too many messages to be sorted at a time: add search keys")
 
 // sortedHeader requests the header fields by which messages are sorted and threaded.
-var sortedHeader = imapwire.FetchSection{FetchItemBodySection: imap.FetchItemBodySection{
+var sortedHeader = imapwire.FetchSection{
 	Peek:         true,
 	Specifier:    imap.PartSpecifierHeader,
 	HeaderFields: []string{"DATE", "SUBJECT", "FROM", "TO", "CC", "MESSAGE-ID", "IN-REPLY-TO", "REFERENCES"},
-}}
+}
 
 // remoteSortValues reads the given fields of messages from a backend, and calls the function add
 // for each message. So the messages of every backend can be sorted, and in the same order as those

@@ -168,7 +168,7 @@ func serveRecorded(t *testing.T, credential mailbox.Credential) (*imaptest.Liste
 			t.Fatal(err)
 		}
 	}
-	logins := &shapedAuth{fakeAuth: fakeAuth{store: store}}
+	logins := &shapedAuth{store: store}
 	logins.shape.Store(new(func(l *auth.Login) { l.Credential = credential }))
 	trackers := tracker.New(tracker.Options{Store: store, Bus: bus, Log: zerolog.Nop()})
 	frontends := new(frontend.Set)

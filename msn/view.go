@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"iter"
 	"math"
+	"slices"
 	"sort"
 
 	"github.com/emersion/go-imap/v2"
@@ -100,8 +101,8 @@ type Expunges struct {
 // EXPUNGE changes the number of a later one.
 func (e Expunges) Numbers() iter.Seq[uint32] {
 	return func(yield func(uint32) bool) {
-		for i := len(e.seqs) - 1; i >= 0; i-- {
-			for n := e.seqs[i].Stop; n >= e.seqs[i].Start; n-- {
+		for _, span := range slices.Backward(e.seqs) {
+			for n := span.Stop; n >= span.Start; n-- {
 				if !yield(n) {
 					return
 				}

@@ -252,7 +252,7 @@ func (c *conn) ask() error {
 	}
 	c.asked = true
 	return c.cmd("CAPABILITY", func(line []byte) {
-		for _, w := range strings.Fields(string(line)) {
+		for w := range strings.FieldsSeq(string(line)) {
 			switch w {
 			case "LITERAL+":
 				c.litPlus = 1 << 30

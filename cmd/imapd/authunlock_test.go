@@ -49,7 +49,7 @@ func TestAuthUnlock(t *testing.T) {
 
 	dialIMAP(t, d.servers[0].addresses["imap"]).do("LOGIN alice wrong", "NO")
 	must(eventually(func() error {
-		locked, err := d.servers[0].Admin().Do(ctx, admin.ListLockouts{Selection: admin.Selection{User: demoUser}})
+		locked, err := d.servers[0].Admin().Do(ctx, admin.ListLockouts{User: demoUser})
 		if len(locked.Lockouts) != demoNodes {
 			return errors.Join(err, fmt.Errorf("lockouts: %+v", locked))
 		}

@@ -96,7 +96,7 @@ func (a *app) importMail(ctx context.Context, user, path string, o transfer.Opti
 	watch := p.watcher()
 	var report transfer.Report
 	watch.Share = func(box string, g transfer.Grant) error {
-		return a.change(admin.ChangeRights{User: user, RightsChange: admin.RightsChange{Mailbox: box, Who: g.Who, Add: g.Rights}})
+		return a.change(admin.ChangeRights{User: user, Mailbox: box, Who: g.Who, Add: g.Rights})
 	}
 	watch.Counted = func(c transfer.Count) { report = append(report, c) }
 	result, err := transfer.Import(ctx, store, source, journal, watch)

@@ -374,7 +374,7 @@ func (a *app) setShared(name string, f *quotaSetFlags) error {
 	if !f.limits.given() && !f.changesShared() {
 		return usageErrorf("give a limit, --add, --remove or --default")
 	}
-	o := admin.SetSharedQuota{Name: name, SharedQuotaChange: admin.SharedQuotaChange{Add: f.add, Remove: f.remove}}
+	o := admin.SetSharedQuota{Name: name, Add: f.add, Remove: f.remove}
 	if f.limits.given() {
 		l, _ := f.limits.parse() // the caller has checked the flags
 		o.Changes = &l

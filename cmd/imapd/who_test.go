@@ -118,7 +118,7 @@ func TestWhoAndKick(t *testing.T) {
 	}
 	const own = "another"
 	ended("* BYE [EXPIRED]", admin.SetPassword{User: demoUser, Password: own})
-	phone := admin.AddAppPassword{User: demoUser, AppPassword: mailbox.AppPassword{Name: "Phone"}}
+	phone := admin.AddAppPassword{User: demoUser, Name: "Phone"}
 	app, err := control.Service.Do(t.Context(), phone)
 	if err != nil {
 		t.Fatal(err)
@@ -159,7 +159,7 @@ func TestWhoAndKick(t *testing.T) {
 			t.Errorf("%s: %v, %s", args, err, out)
 		}
 	}
-	rename := admin.RenameUser{User: demoProber, Renaming: admin.Renaming{To: "renamed"}}
+	rename := admin.RenameUser{User: demoProber, To: "renamed"}
 	if _, err := control.Service.Do(t.Context(), rename); err != nil {
 		t.Fatal(err)
 	}

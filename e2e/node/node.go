@@ -118,9 +118,7 @@ func configuration(n *Node, data, key string, settings Settings) map[string]any 
 		if sections[name] == nil {
 			sections[name] = map[string]any{}
 		}
-		for k, v := range keys {
-			sections[name][k] = v
-		}
+		maps.Copy(sections[name], keys)
 	}
 	listen := []map[string]any{{"address": n.IMAP, "protocol": "imap"}, {"address": n.IMAPS, "protocol": "imaps"}}
 	if n.LMTP != "" {

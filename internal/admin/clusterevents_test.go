@@ -13,8 +13,8 @@ func TestJoinEvents(t *testing.T) {
 	node := func(name, lastError string) Events {
 		return Events{
 			Receivers: []Receiver{
-				{EventGroup: EventGroup{Name: "crm", Dead: 1}, Failures: 2, Error: lastError},
-				{EventGroup: EventGroup{Name: "crm", Shard: "upstream", Dead: 2}, Home: name, Failures: 1},
+				{Name: "crm", Dead: 1, Failures: 2, Error: lastError},
+				{Name: "crm", Shard: "upstream", Dead: 2, Home: name, Failures: 1},
 			},
 			Dead: []HomedEvent{{DeadEvent{ID: "1"}, ""}, {DeadEvent{ID: "upstream:9"}, name}, {DeadEvent{ID: "upstream:10"}, name}},
 		}
@@ -55,7 +55,7 @@ func TestChangeEventsInOneShard(t *testing.T) {
 		if _, err := s.Do(t.Context(), ChangeEventGroup{Group: "crm", Paused: new(true)}); err != nil {
 			t.Fatal(err)
 		}
-		if _, err := s.ChangeEvents(t.Context(), EventChange{Do: EventsResume, Shard: shard, DeadChoice: DeadChoice{Group: "crm"}}); err != nil {
+		if _, err := s.ChangeEvents(t.Context(), EventChange{Do: EventsResume, Shard: shard, Group: "crm"}); err != nil {
 			t.Fatal(err)
 		}
 		receivers := s.LocalEvents(t.Context(), 1).Receivers

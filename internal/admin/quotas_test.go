@@ -18,7 +18,7 @@ func TestQuotaChanges(t *testing.T) {
 		if _, err := s.Do(t.Context(), SetQuota{User: "alice", Limits: &stale, Changes: &l}); err != nil {
 			t.Fatal(err)
 		}
-		if _, err := s.Do(t.Context(), SetSharedQuota{Name: "@family", SharedQuotaChange: SharedQuotaChange{Limits: &stale, Each: &stale}, Changes: &l, EachChanges: &l}); err != nil {
+		if _, err := s.Do(t.Context(), SetSharedQuota{Name: "@family", Limits: &stale, Each: &stale, Changes: &l, EachChanges: &l}); err != nil {
 			t.Fatal(err)
 		}
 	}

@@ -43,10 +43,8 @@ func (f *fakeStore) find(name string) (mailbox.User, error) {
 		if u.Name == name {
 			return u, nil
 		}
-		for _, a := range u.Aliases {
-			if a == name {
-				return u, nil
-			}
+		if slices.Contains(u.Aliases, name) {
+			return u, nil
 		}
 	}
 	return mailbox.User{}, &mailbox.Error{Kind: mailbox.NonExistent, Op: "user"}

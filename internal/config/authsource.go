@@ -192,7 +192,7 @@ func (d *decoder) need(key, value string) {
 
 func (d *decoder) checkLDAP(key string, s *AuthSource) {
 	d.need(key+".url", s.URL)
-	for _, address := range strings.Fields(s.URL) {
+	for address := range strings.FieldsSeq(s.URL) {
 		u, err := url.Parse(address)
 		switch {
 		case err != nil || !isLDAPServer(u):

@@ -23,7 +23,7 @@ func setDefaults(v reflect.Value) {
 		case field.Kind() == reflect.Struct:
 			setDefaults(field)
 		case field.Kind() == reflect.Slice:
-			for _, element := range strings.Fields(text) {
+			for element := range strings.FieldsSeq(text) {
 				field.Set(reflect.Append(field, reflect.Zero(f.Type.Elem())))
 				mustSet(field.Index(field.Len()-1), element)
 			}

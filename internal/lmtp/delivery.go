@@ -150,11 +150,11 @@ func (s *Server) elsewhere(ctx context.Context, address string, candidates []aut
 		}
 		if route != nil {
 			return recipient{
-				address:   address,
-				Recipient: mailstore.Recipient{User: mailbox.User{Name: candidates[0].Name}},
-				name:      c.Name,
-				detail:    c.Detail,
-				route:     route,
+				address: address,
+				User:    mailbox.User{Name: candidates[0].Name},
+				name:    c.Name,
+				detail:  c.Detail,
+				route:   route,
 			}, nil
 		}
 		err = cmp.Or(routeErr, err)

@@ -39,7 +39,7 @@ type spooled struct {
 // delivered. The error is of kind TooBig if the message is larger than maxMessage, and of kind Limit
 // if there is no room. Errors of r are returned unchanged. The caller must close the result.
 func (p *spooler) receive(r io.Reader) (*spooled, error) {
-	s := &spooled{Spool: spool.Spool{Dir: p.dir, Memory: spoolMemory}, owner: p}
+	s := &spooled{Dir: p.dir, Memory: spoolMemory, owner: p}
 	buffered := bufio.NewWriterSize(s, 32<<10) // r returns single lines
 	_, err := buffered.ReadFrom(io.LimitReader(crlfReader(r), p.maxMessage+1))
 	if err == nil {

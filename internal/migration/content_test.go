@@ -38,7 +38,7 @@ func TestReadFromBackend(t *testing.T) {
 	} {
 		backend := &scriptedBackend{answers: map[string]string{"EXAMINE": c.examine, "UID": "* 1 FETCH " + c.fetch + "\n$ OK done"}}
 		a := backend.account()
-		wanted := messageRef{mailbox: "Work", uidValidity: 7, uid: 3, fingerprint: fingerprint{Size: c.size}}
+		wanted := messageRef{mailbox: "Work", uidValidity: 7, uid: 3, Size: c.size}
 		got := ""
 		err := a.read(t.Context(), []messageRef{wanted}, wholeMessage, func(m messageRef, r io.Reader) error {
 			text, err := io.ReadAll(r)
@@ -54,8 +54,8 @@ func TestReadFromBackend(t *testing.T) {
 
 // TestCandidatesForDuplicate: the number of messages that are read is limited, and the likely ones come first.
 func TestCandidatesForDuplicate(t *testing.T) {
-	suspect := messageRef{mailbox: "A", fingerprint: fingerprint{Size: 10, Received: 1}}
-	otherDate := messageRef{mailbox: "B", fingerprint: fingerprint{Size: 10, Received: 2}}
+	suspect := messageRef{mailbox: "A", Size: 10, Received: 1}
+	otherDate := messageRef{mailbox: "B", Size: 10, Received: 2}
 	sameDate := messageRef{mailbox: "B", fingerprint: suspect.fingerprint}
 	for _, others := range []int{0, 1, maxCandidates, maxCandidates + 1} {
 		account := append(slices.Repeat([]messageRef{otherDate}, others), suspect)

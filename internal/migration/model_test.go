@@ -274,7 +274,7 @@ func (m *model) changeLookup(user string) {
 func (m *model) loseAccount(user string) {
 	const otherName = "nobody@local.invalid" // is in proxy.local
 	rename := func(from, to string) error {
-		_, err := m.front.Admin().Do(m.t.Context(), admin.RenameUser{User: from, Renaming: admin.Renaming{To: to}})
+		_, err := m.front.Admin().Do(m.t.Context(), admin.RenameUser{User: from, To: to})
 		return err
 	}
 	removes := m.r.IntN(2) == 0

@@ -95,7 +95,7 @@ func newNamesLab(t *testing.T) *lab {
 			_, err = l.front.Admin().Do(t.Context(), admin.RemoveUser{User: u.address})
 		case "renamed":
 			to := strings.Replace(u.address, "@example.org", "@local.example", 1)
-			_, err = l.front.Admin().Do(t.Context(), admin.RenameUser{User: u.address, Renaming: admin.Renaming{To: to}})
+			_, err = l.front.Admin().Do(t.Context(), admin.RenameUser{User: u.address, To: to})
 		case "disabled":
 			_, err = l.front.Admin().Do(t.Context(), admin.SetDisabled{User: u.address, Disabled: true})
 		}

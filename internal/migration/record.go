@@ -60,9 +60,11 @@ func (r *run) lockUser() (*filelock.File, error) {
 }
 
 func (r *run) writeRecord(source, target inventory) error {
-	rec := record{Mailboxes: map[string]position{}}
-	rec.SwitchFile = migrationplan.SwitchFile{User: r.plan.User, Written: time.Now().UTC(), Source: r.plan.Source, Target: r.plan.Target.Name}
-	rec.TargetInbox = target.inboxValidity()
+	rec := record{
+		Mailboxes:   map[string]position{},
+		SwitchFile:  migrationplan.SwitchFile{User: r.plan.User, Written: time.Now().UTC(), Source: r.plan.Source, Target: r.plan.Target.Name},
+		TargetInbox: target.inboxValidity(),
+	}
 	for _, b := range source.boxes {
 		rec.Mailboxes[b.Name] = position{b.UIDValidity, b.UIDNext}
 	}
@@ -88,7 +90,7 @@ func (r *run) readRecord() (*record, error) {
 	case r.plan.Switched.IsZero():
 		return nil, nil
 	}
-	return &record{SwitchFile: migrationplan.SwitchFile{Source: r.plan.Source}, switched: r.plan.Switched}, nil
+	return &record{Source: r.plan.Source, switched: r.plan.Switched}, nil
 }
 
 // findLateMail looks for mail that has reached the former source of a migrated user. It copies nothing.

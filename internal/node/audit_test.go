@@ -28,7 +28,7 @@ func TestAuditLog(t *testing.T) {
 	t.Parallel()
 	s := runSite(t, "")
 	fillAccount(s)
-	administer(s, admin.AnswerOffer{User: "bob", OfferAnswer: admin.OfferAnswer{Owner: "ada", Accept: true}})
+	administer(s, admin.AnswerOffer{User: "bob", Owner: "ada", Accept: true})
 	password := s.issue("bob", "Phone")
 	for range 2 {
 		bob := s.logInByIMAP("bob", password)
@@ -56,7 +56,7 @@ func TestAuditLogOfURLs(t *testing.T) {
 	for author, box := range map[string]string{"ada": "Work", "bob": "Other%20Users/ada%40example.org/Work"} {
 		s := runSite(t, "")
 		fillAccount(s)
-		administer(s, admin.AnswerOffer{User: "bob", OfferAnswer: admin.OfferAnswer{Owner: "ada", Accept: true}})
+		administer(s, admin.AnswerOffer{User: "bob", Owner: "ada", Accept: true})
 		rump := "imap://" + author + "%40example.org@host/" + box + "/;uid=1;urlauth=authuser"
 		response := s.logInByIMAP(author, s.issue(author, "Author")).succeed(t, "GENURLAUTH %q INTERNAL", rump)
 		url := regexp.MustCompile(`imap://[^"]+`).FindString(response)

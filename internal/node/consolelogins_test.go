@@ -55,7 +55,7 @@ func TestDisconnectingDevicesKeepsConsoleLogin(t *testing.T) {
 	p := runSitePair(t, "")
 	administer(p.testSite, admin.NewUser{Name: "ada", Password: "first"})
 	mine, other := p.logInToConsole("ada", "first"), p.nodes[1].logInToConsole("ada", "first")
-	administer(p.testSite, admin.Disconnect{Selection: admin.Selection{User: "ada", LoginID: "x-1"}})
+	administer(p.testSite, admin.Disconnect{User: "ada", LoginID: "x-1"})
 	if !mine.loggedIn() || !other.loggedIn() {
 		t.Error("the end of one connection has ended a console login")
 	}
@@ -73,11 +73,11 @@ func TestKickOfConfiguredAdministrator(t *testing.T) {
 		upstream = [{ name = "far", address = "127.0.0.1:1", users = ["*"] }]
 		console = { listen = "127.0.0.1:0", tls = false, admin_user = "root", admin_password = "correct horse" }`)
 	browser := s.logInToConsole("root", "correct horse")
-	administer(s, admin.Disconnect{Selection: admin.Selection{User: "ada"}})
+	administer(s, admin.Disconnect{User: "ada"})
 	if !browser.loggedIn() {
 		t.Error("the kick of another user has ended the login")
 	}
-	administer(s, admin.Disconnect{Selection: admin.Selection{User: "root"}})
+	administer(s, admin.Disconnect{User: "root"})
 	if browser.loggedIn() {
 		t.Error("the login outlives the kick")
 	}

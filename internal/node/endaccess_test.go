@@ -13,7 +13,6 @@ import (
 	"github.com/starling-mail/starling/e2e/slapd"
 	"github.com/starling-mail/starling/internal/admin"
 	"github.com/starling-mail/starling/internal/auth"
-	"github.com/starling-mail/starling/mailbox"
 )
 
 // TestEndAccess crosses each way to end a user's access with each kind of source and credential. It
@@ -53,7 +52,7 @@ func TestEndAccess(t *testing.T) {
 				push = { ntfy = ["https://127.0.0.1:1"] }`), Options{})
 			kick := func(user string) {
 				if users.keys != "" {
-					administer(s, admin.Disconnect{Selection: admin.Selection{User: user}})
+					administer(s, admin.Disconnect{User: user})
 				}
 			}
 			for user, way := range map[string]struct {
@@ -115,7 +114,7 @@ func (s *testSite) collectCredentials(user, password string) heldCredentials {
 	c.browser.submit("/account", "/do", url.Values{
 		"do": {"add device"}, "sure": {"yes"}, "server": {"ntfy https://127.0.0.1:1"}, "topic": {user}, "folder": {"INBOX"},
 	})
-	c.issuedByCLI = administer(s, admin.AddAppPassword{User: user, AppPassword: mailbox.AppPassword{Name: "Issued"}}).Password
+	c.issuedByCLI = administer(s, admin.AddAppPassword{User: user, Name: "Issued"}).Password
 	return c
 }
 

@@ -252,7 +252,7 @@ func moveToOther(s *endingSite) {
 }
 
 func kickAda(s *endingSite) {
-	administer(s.testSite, admin.Disconnect{Selection: admin.Selection{User: "ada"}})
+	administer(s.testSite, admin.Disconnect{User: "ada"})
 }
 
 func beginShutdown(s *endingSite) {

@@ -94,7 +94,7 @@ func (b *bridge) signIn() {
 }
 
 func (b *bridge) issue(user, device string) string {
-	return operate(b, admin.AddAppPassword{User: user, AppPassword: mailbox.AppPassword{Name: device}}).Password
+	return operate(b, admin.AddAppPassword{User: user, Name: device}).Password
 }
 
 func (b *bridge) dial(address string) dialogue {
@@ -351,16 +351,16 @@ func TestBridgeForTenant(t *testing.T) {
 		}
 	}
 	for from, to := range map[string]string{bridgedUser: "sales@example.org", "local@example.net": "sales@example.org"} {
-		_, err := b.admin.Do(t.Context(), admin.RenameUser{User: from, Renaming: admin.Renaming{To: to}})
+		_, err := b.admin.Do(t.Context(), admin.RenameUser{User: from, To: to})
 		if mailbox.KindOf(err) != mailbox.Cannot {
 			t.Errorf("rename %s: %v", from, err)
 		}
 	}
-	_, err := b.admin.Do(t.Context(), admin.AddAppPassword{User: "*@example.org", AppPassword: mailbox.AppPassword{Name: "all"}})
+	_, err := b.admin.Do(t.Context(), admin.AddAppPassword{User: "*@example.org", Name: "all"})
 	if mailbox.KindOf(err) != mailbox.Cannot {
 		t.Errorf("a password for a pattern: %v", err)
 	}
-	_, err = b.admin.Do(t.Context(), admin.RenameDomain{User: "@example.net", Renaming: admin.Renaming{To: "@example.org"}})
+	_, err = b.admin.Do(t.Context(), admin.RenameDomain{User: "@example.net", To: "@example.org"})
 	if mailbox.KindOf(err) != mailbox.Cannot {
 		t.Errorf("rename the domain: %v", err)
 	}

@@ -72,11 +72,11 @@ func TestRightsOfAllNames(t *testing.T) {
 		"remove user": {func(s plansSite) { administer(s.testSite, admin.RemoveUser{User: "bob"}) },
 			"bob:lrw robert:lrw stranger:lr", "bob robert stranger"},
 		"rename": {func(s plansSite) {
-			administer(s.testSite, admin.RenameUser{User: "bob", Renaming: admin.Renaming{To: "lee"}})
+			administer(s.testSite, admin.RenameUser{User: "bob", To: "lee"})
 		}, "lee:lrw lee:lrw robert:lrw stranger:lr", "stranger"},
 		"rename domain": {func(s plansSite) {
-			administer(s.testSite, admin.RenameDomain{User: "@example.org", Renaming: admin.Renaming{To: "@new"}})
-			administer(s.testSite, admin.RenameUser{User: "ada@new", Renaming: admin.Renaming{To: "ada"}})
+			administer(s.testSite, admin.RenameDomain{User: "@example.org", To: "@new"})
+			administer(s.testSite, admin.RenameUser{User: "ada@new", To: "ada"})
 		}, "bob@new:lrw bob@new:lrw robert@new:lrw stranger:lr", "stranger"},
 	} {
 		t.Run(name, func(t *testing.T) {
@@ -105,7 +105,7 @@ func TestStoredNamesPass(t *testing.T) {
 	_, err = s.Admin().Do(ctx, admin.RestoreUser{User: odd, As: "dept:bob"})
 	s.fails(err, "cannot receive mail")
 	administer(s, admin.RestoreUser{User: odd})
-	administer(s, admin.RenameDomain{User: "@example.org", Renaming: admin.Renaming{To: "@example.com"}})
+	administer(s, admin.RenameDomain{User: "@example.org", To: "@example.com"})
 }
 
 // TestMailboxesThatAge uses the special uses and keywords of the configured store as a client does.

@@ -14,7 +14,6 @@ import (
 	"github.com/starling-mail/starling/internal/admin"
 	"github.com/starling-mail/starling/internal/auth"
 	"github.com/starling-mail/starling/internal/config"
-	"github.com/starling-mail/starling/mailbox"
 )
 
 // readerCommands are what a client with a read-only password tries. BOX stands for a mailbox.
@@ -149,7 +148,7 @@ func describeAccount(s *testSite) string {
 // issue returns a new app password.
 func (s *testSite) issue(user, name string, protocols ...string) string {
 	s.t.Helper()
-	return administer(s, admin.AddAppPassword{User: user, AppPassword: mailbox.AppPassword{Name: name, Protocols: protocols}}).Password
+	return administer(s, admin.AddAppPassword{User: user, Name: name, Protocols: protocols}).Password
 }
 
 // masterBridgeKeys returns a backend with app passwords and the master user root, and with further keys.

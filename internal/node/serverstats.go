@@ -64,8 +64,8 @@ func (n *Node) namedServers() []mailstore.UpstreamServer {
 			if at < 0 {
 				at = len(list)
 				list = append(list, mailstore.UpstreamServer{
-					Upstream:      u.Name,
-					UpstreamStats: mailstore.UpstreamStats{Name: address},
+					Upstream: u.Name,
+					Name:     address,
 				})
 			}
 			id := serverID(u.Name, address)

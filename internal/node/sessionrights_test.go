@@ -158,7 +158,7 @@ func (w *sessionWorld) addAppPassword(p *person) {
 
 // kick checks that no session of the person is left.
 func (w *sessionWorld) kick(p *person) {
-	administer(w.anyNode(), admin.Disconnect{Selection: admin.Selection{User: p.name}})
+	administer(w.anyNode(), admin.Disconnect{User: p.name})
 	for _, s := range w.sessions {
 		if slices.Contains(s.people, p) {
 			testwait.Until(w.t, "kick ends "+s.String(), func() bool { return !s.alive() })

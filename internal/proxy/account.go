@@ -124,7 +124,7 @@ func (p *Proxy) accountAt(ctx context.Context, u *config.Upstream, l Login) (*Ro
 	if err != nil {
 		return nil, authError(err)
 	}
-	r := &Route{Account: Account{Upstream: u}}
+	r := &Route{Upstream: u}
 	if u.Lookup != "" && !l.noLookup {
 		k := lookup{proxy: p, upstream: u, login: l, account: a, route: r}
 		if err := k.run(ctx); err != nil {

@@ -45,7 +45,7 @@ func (p *Proxy) sieveTarget(side placement.Side) (*passthrough.Target, error) {
 	if err != nil {
 		return nil, err
 	}
-	found := source.Location{Place: auth.Place{TLS: side.TLS, AnyCertificate: side.AnyCertificate}}
+	found := source.Location{TLS: side.TLS, AnyCertificate: side.AnyCertificate}
 	if u.Address == "" || side.Address != u.HostPort() { // chosen by a pool or a lookup
 		found.Host = hostport.Host(side.Address)
 	}

@@ -95,7 +95,7 @@ func (s service) at(found source.Location) (Server, error) {
 		return Server{Address: address, Security: imapclient.Plain}, nil
 	}
 	if s.host != "" {
-		found = source.Location{Place: auth.Place{Host: s.host}}
+		found = source.Location{Host: s.host}
 	}
 	server, err := imapServer(u, found)
 	if err != nil {

@@ -14,7 +14,7 @@ const withMaster = "login = 'master'\nmaster_user = 'root'\nmaster_password = 'm
 
 // TestActingNeedsIdentities: a user may act for another one only if the backend allows it.
 func TestActingNeedsIdentities(t *testing.T) {
-	l := Login{Name: "ada@example.org", Credentials: auth.Credentials{User: "ada", Password: "secret", Identity: "bob@example.org"}}
+	l := Login{Name: "ada@example.org", User: "ada", Password: "secret", Identity: "bob@example.org"}
 	if r, err := start(t, "address = '127.0.0.1:1'", nil).Route(t.Context(), l); mailbox.KindOf(err) != mailbox.NoPerm {
 		t.Errorf("by default: %s", describe(r, err))
 	}
@@ -41,7 +41,7 @@ func TestMasterOnlyIfVerified(t *testing.T) {
 func TestEmptyNameOnTheServer(t *testing.T) {
 	p := start(t, withMaster+"address = '127.0.0.1:1'\nstrip_domain = true\nidentities = true", nil)
 	for _, names := range [][2]string{{"@example.org", ""}, {"ada@example.org", "@example.org"}, {"@example.org", "ada@example.org"}} {
-		l := Login{Name: names[0], Credentials: auth.Credentials{User: names[0], Identity: names[1], Password: "secret"}}
+		l := Login{Name: names[0], User: names[0], Identity: names[1], Password: "secret"}
 		if r, err := p.Route(t.Context(), l); !errors.Is(err, auth.ErrCredentials) {
 			t.Errorf("%q for %q: %s", names[0], names[1], describe(r, err))
 		}

@@ -69,7 +69,7 @@ func TestPoolWithoutDirector(t *testing.T) {
 func TestUnusableEntries(t *testing.T) {
 	u := &start(t, "", passwdFile(t, "")).o.Config().Upstreams[0]
 	for host, want := range map[string]string{"": "names no server", "one two": "are no address"} {
-		_, err := service{upstream: u}.at(source.Location{Place: auth.Place{Host: host}})
+		_, err := service{upstream: u}.at(source.Location{Host: host})
 		if err == nil || !strings.Contains(err.Error(), want) {
 			t.Errorf("host %q: %v", host, err)
 		}
@@ -205,7 +205,7 @@ func TestOtherMachineWithOwnPort(t *testing.T) {
 // TestPasswordThatSASLCannotExpress: it is wrong, and goes to no server.
 func TestPasswordThatSASLCannotExpress(t *testing.T) {
 	p := start(t, "address = 'home'\npop3 = ':995'", nil)
-	login := Login{Name: "ada@example.org", Credentials: auth.Credentials{Password: "a\x00b", Protocol: auth.ProtocolPOP3}}
+	login := Login{Name: "ada@example.org", Password: "a\x00b", Protocol: auth.ProtocolPOP3}
 	_, err := p.connectUpstream(t.Context(), login, func(context.Context, *passthrough.Target) error { return nil })
 	if !errors.Is(err, auth.ErrCredentials) {
 		t.Error(err)

@@ -31,7 +31,7 @@ func TestGuessersMarkNoServer(t *testing.T) {
 // TestSubmissionFailsOnlyForKnownCredentials: the wrong passwords may have come through another node.
 func TestSubmissionFailsOnlyForKnownCredentials(t *testing.T) {
 	p := New(Options{Stages: new(clientstage.Recorder)})
-	l := Login{Remote: client, Credentials: auth.Credentials{Protocol: auth.ProtocolSMTP, User: "ada", Password: "secret"}}
+	l := Login{Remote: client, Protocol: auth.ProtocolSMTP, User: "ada", Password: "secret"}
 	if !p.mayProvokeFailure(l) {
 		t.Error("a stranger's failure counts")
 	}

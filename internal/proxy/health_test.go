@@ -167,7 +167,7 @@ func (p *testProxy) usePool(pool director.Pool) {
 	decisions, err := director.OpenDecisions(filepath.Join(p.t.TempDir(), "servers.json"))
 	must(p.t, err)
 	d, err := director.New(director.Options{Decisions: decisions, Health: p.Health(),
-		Settings: director.Settings{Lease: time.Minute, Rate: 100, Pools: []director.Pool{pool}}})
+		Lease: time.Minute, Rate: 100, Pools: []director.Pool{pool}})
 	must(p.t, err)
 	p.t.Cleanup(d.Close)
 	p.director = d

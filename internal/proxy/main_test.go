@@ -45,7 +45,7 @@ func start(t *testing.T, keys string, lookup source.Backend) *testProxy {
 	decisions, err := director.OpenDecisions(filepath.Join(t.TempDir(), "servers.json"))
 	must(t, err)
 	d, err := director.New(director.Options{Decisions: decisions,
-		Settings: director.Settings{Lease: time.Minute, Rate: 100, Pools: []director.Pool{{Name: "mail", Servers: c.Upstreams[0].ServerAddresses()}}}})
+		Lease: time.Minute, Rate: 100, Pools: []director.Pool{{Name: "mail", Servers: c.Upstreams[0].ServerAddresses()}}})
 	must(t, err)
 	store := upstream.Open(o)
 	t.Cleanup(func() { store.Close(); d.Close() })
@@ -81,7 +81,7 @@ func passwdFile(t *testing.T, lines string) source.Backend {
 func (p *testProxy) route(protocol, user, password string) (*Route, error) {
 	name, err := p.o.Names.Normalize(user)
 	must(p.t, err)
-	r, err := p.Route(p.t.Context(), Login{Name: name, Remote: client, Credentials: auth.Credentials{User: user, Password: password, Protocol: protocol, Port: 993, Attempt: 2}})
+	r, err := p.Route(p.t.Context(), Login{Name: name, Remote: client, User: user, Password: password, Protocol: protocol, Port: 993, Attempt: 2})
 	if err == nil {
 		p.t.Cleanup(r.Release)
 	}

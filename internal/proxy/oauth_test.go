@@ -16,8 +16,8 @@ func TestGrantNeedsVerifiedAppPassword(t *testing.T) {
 		l.Name, l.Protocol = "ada*root@example.org", auth.ProtocolIMAP
 		return p.Route(t.Context(), l)
 	}
-	password := Login{Credentials: auth.Credentials{Password: "abcd abcd abcd abcd abcd"}}
-	token := Login{Credentials: auth.Credentials{Mechanism: auth.XOAuth2, Token: "own"}}
+	password := Login{Password: "abcd abcd abcd abcd abcd"}
+	token := Login{Mechanism: auth.XOAuth2, Token: "own"}
 
 	p := start(t, bridge, nil)
 	for _, l := range []Login{password, token, {}} {

@@ -52,7 +52,7 @@ func (e *LookupError) Error() string { return e.Lookup + ": " + e.Err.Error() }
 
 // unknownPlaceAt returns the place that a backend would give the user of a record, unless the record knows it.
 func (p *Proxy) unknownPlaceAt(ctx context.Context, u *config.Upstream, record placement.Record) (string, error) {
-	r := &Route{Account: Account{Upstream: u}}
+	r := &Route{Upstream: u}
 	if u.Lookup != "" {
 		var err error
 		r, err = p.findServerAt(ctx, u, record.User)

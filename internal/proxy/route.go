@@ -35,7 +35,7 @@ type Login struct {
 
 // withoutClient returns the Login for a delivery, or for a question about a user.
 func withoutClient(name, protocol string) Login {
-	return Login{Name: name, Credentials: auth.Credentials{Protocol: protocol}, noCredentials: true}
+	return Login{Name: name, Protocol: protocol, noCredentials: true}
 }
 
 // A Route leads to a user's mail.

@@ -130,7 +130,7 @@ func TestNoRowForProtocol(t *testing.T) {
 func TestTokensAndLookup(t *testing.T) {
 	for keys, want := range map[string]error{"": auth.ErrCredentials, "tokens = ['xoauth2']": nil} {
 		p := start(t, keys, passwdFile(t, "ada:{PLAIN}secret | host=one\n"))
-		r, err := p.Route(t.Context(), Login{Name: "ada@example.org", Credentials: auth.Credentials{Mechanism: auth.XOAuth2, Token: "token"}})
+		r, err := p.Route(t.Context(), Login{Name: "ada@example.org", Mechanism: auth.XOAuth2, Token: "token"})
 		if !errors.Is(err, want) || err == nil && r.Verified {
 			t.Errorf("%q: %s", keys, describe(r, err))
 		}

@@ -93,7 +93,7 @@ func TestNamedServers(t *testing.T) {
 	var named namedServers
 	u := &start(t, "address = 'a'", nil).o.Config().Upstreams[0]
 	add := func(found source.Location, poolKey string) {
-		named.add(&Route{Account: Account{Upstream: u, PoolKey: poolKey}, found: found}, auth.ProtocolPOP3)
+		named.add(&Route{Upstream: u, PoolKey: poolKey, found: found}, auth.ProtocolPOP3)
 	}
 	add(source.Location{}, "")
 	add(poolServer("member"), "ada")
@@ -128,7 +128,7 @@ func TestAttemptsOfOneLogin(t *testing.T) {
 		{"'a', 'b'", auth.ErrCredentials, 1},
 	} {
 		p := start(t, "servers = ["+test.servers+"]", nil)
-		login := Login{Name: "ada@example.org", Credentials: auth.Credentials{Password: "x", Protocol: auth.ProtocolIMAP}}
+		login := Login{Name: "ada@example.org", Password: "x", Protocol: auth.ProtocolIMAP}
 		attempts := 0
 		_, err := p.follow(t.Context(), login, func(r *Route) error {
 			attempts++

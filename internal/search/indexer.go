@@ -144,7 +144,7 @@ func gone(err error) error {
 
 func (ix *Indexer) update(box mailbox.ID) *update {
 	return &update{
-		reader: reader{store: ix.o.Store, box: box, pace: ix.pace, extractor: ix.extract},
+		store: ix.o.Store, box: box, pace: ix.pace, extractor: ix.extract,
 		report: func(n int) { ix.indexed.Add(uint64(n)) },
 	}
 }

@@ -77,7 +77,7 @@ func Waiting(ctx context.Context, store mailstore.Mail, box mailbox.ID, done, ne
 }
 
 func (m *Maintainer) update(box mailbox.ID) *update {
-	return &update{reader: reader{store: m.store, box: box, pace: m.pace, extractor: m.extractor}, report: m.report}
+	return &update{store: m.store, box: box, pace: m.pace, extractor: m.extractor, report: m.report}
 }
 
 // Complete indexes all messages that are not indexed yet. If some of them cannot be read, Complete

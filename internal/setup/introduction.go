@@ -12,7 +12,6 @@ import (
 	"github.com/starling-mail/starling/internal/admin"
 	"github.com/starling-mail/starling/internal/base/display"
 	"github.com/starling-mail/starling/internal/config"
-	"github.com/starling-mail/starling/mailbox"
 )
 
 // quickstartText is the output of a quick start.
@@ -106,7 +105,7 @@ func (i *Introduction) ensureAppPassword(ctx context.Context, s *admin.Service) 
 		return err
 	}
 	if len(passwords) == 0 {
-		issued, err := s.Do(ctx, admin.AddAppPassword{User: i.User, AppPassword: mailbox.AppPassword{Name: "Quickstart"}})
+		issued, err := s.Do(ctx, admin.AddAppPassword{User: i.User, Name: "Quickstart"})
 		if err != nil {
 			return fmt.Errorf("issue a password for %s: %w", i.User, err)
 		}

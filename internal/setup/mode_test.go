@@ -32,7 +32,7 @@ func TestAdviceIsShown(t *testing.T) {
 	hosted := config.Upstream{Address: "imap.gmail.com"}
 	intro := &Introduction{ModeAdvice: modeAdvice(&hosted)}
 	for template, values := range map[string]any{
-		setupProxyText:         &proxySetup{setup: &setup{}, ProxyOptions: ProxyOptions{Upstream: hosted}},
+		setupProxyText:         &proxySetup{setup: &setup{}, Upstream: hosted},
 		quickstartUpstreamText: intro,
 		quickstartOAuthText:    intro,
 	} {

@@ -41,7 +41,7 @@ func notifiedClient(client uint64, ms int) clientstage.Entry {
 
 func journal(entries ...clientstage.Entry) NodeJournal {
 	read := afterNoon(10_000)
-	return NodeJournal{Journal: clientstage.Journal{Entries: entries, Since: noon, Read: read}, Asked: read, Answered: read}
+	return NodeJournal{Entries: entries, Since: noon, Read: read, Asked: read, Answered: read}
 }
 
 func TestLatestChanges(t *testing.T) {

@@ -27,7 +27,7 @@ type testNode struct {
 }
 
 func newTestNode(t *testing.T) *testNode {
-	n := &testNode{T: t, Facts: Facts{Time: noon, Node: "n1"}}
+	n := &testNode{T: t, Time: noon, Node: "n1"}
 	n.want("")
 	return n
 }

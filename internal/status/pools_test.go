@@ -108,7 +108,7 @@ func TestPoolProblems(t *testing.T) {
 
 // TestNamedCauseWinsAcrossNodes: only the second node has got the server's error.
 func TestNamedCauseWinsAcrossNodes(t *testing.T) {
-	b := &BackendFacts{Upstream: "mail", Address: "a:143", PoolServer: PoolServer{HangsFor: criticalHang}}
+	b := &BackendFacts{Upstream: "mail", Address: "a:143", HangsFor: criticalHang}
 	named := serviceProblem(b, health.Status{Service: health.IMAP, State: health.Failing, Err: errors.New("no user database")})
 	got := joinProblems([]Node{
 		{Name: "n1", Report: Report{Problems: withHang(b, nil, true)}},
@@ -121,7 +121,7 @@ func TestNamedCauseWinsAcrossNodes(t *testing.T) {
 
 // TestHangingLabel: the table does not call a hanging server failing, for which the remedy is a drain.
 func TestHangingLabel(t *testing.T) {
-	hanging := BackendFacts{Upstream: "mail", Address: "a:143", Pool: true, PoolServer: PoolServer{HangsFor: criticalHang}}
+	hanging := BackendFacts{Upstream: "mail", Address: "a:143", Pool: true, HangsFor: criticalHang}
 	unaware := BackendFacts{Upstream: "mail", Address: "a:143", Pool: true}
 	var nodes [2]Node
 	nodes[0].Report.Backends = describeBackends([]BackendFacts{hanging})

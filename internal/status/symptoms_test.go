@@ -21,7 +21,7 @@ func symptom(protocol string, at clientstage.Stage, extent clientstage.Extent) c
 		Stage:    at,
 		Extent:   extent,
 		Users:    []string{"ada", "bob"},
-		Result:   clientstage.Result{Err: errors.New("the cause")},
+		Err:      errors.New("the cause"),
 		Address:  netip.MustParseAddr("192.0.2.1"),
 		At:       noon,
 	}

@@ -17,7 +17,7 @@ import (
 func TestRepairFailuresAreLoggedSeldom(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		var log strings.Builder
-		set := &Set{Options: Options{Log: zerolog.New(&log)}}
+		set := &Set{Log: zerolog.New(&log)}
 		for i := range 100 {
 			(&tracker{set: set}).logRepairFailure(fmt.Errorf("connection %d is broken", i))
 		}

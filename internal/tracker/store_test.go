@@ -266,7 +266,7 @@ func (s *fakeStore) Snapshot(_ context.Context, box mailbox.ID) (*mailstore.Snap
 		return nil, err
 	}
 	snap := &mailstore.Snapshot{
-		Info: mailstore.Info{ID: box, UIDValidity: s.uidValidity, ModSeq: s.modseq, Counts: s.counts(), RecentFrom: s.recentFrom},
+		ID: box, UIDValidity: s.uidValidity, ModSeq: s.modseq, Counts: s.counts(), RecentFrom: s.recentFrom,
 		Line: s.line, Keywords: slices.Clone(s.keywords), Floor: s.floor,
 	}
 	for _, uid := range s.sorted() {

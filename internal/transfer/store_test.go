@@ -91,8 +91,8 @@ func (s *memStore) Create(_ context.Context, name string) (mailstore.Info, error
 	if err := mailbox.CheckName(name); err != nil {
 		return mailstore.Info{}, err
 	}
-	b := &memBox{Info: mailstore.Info{ID: mailbox.NewID(), Account: s.account, Name: name,
-		UIDValidity: uint32(1000 + len(s.boxes)), Counts: mailbox.Counts{UIDNext: 1}}}
+	b := &memBox{ID: mailbox.NewID(), Account: s.account, Name: name,
+		UIDValidity: uint32(1000 + len(s.boxes)), Counts: mailbox.Counts{UIDNext: 1}}
 	s.boxes = append(s.boxes, b)
 	return b.Info, nil
 }

@@ -142,7 +142,7 @@ func (p *nfsPool) harm() (lost, other []string) {
 		listing, err := p.serverOf(user).Run(fmt.Sprintf(fetch, user))
 		e2e.Must(p.t, err)
 		copies := map[string]int{}
-		for _, word := range strings.Fields(listing) {
+		for word := range strings.FieldsSeq(listing) {
 			copies[word]++
 		}
 		for _, subject := range subjects {

@@ -67,7 +67,7 @@ func Refs(s *Selection, alive func() error) (*Forest, error) {
 	return f, nil
 }
 
-func byNumber(numbers []int64) Criterion { return Criterion{Values: Values{Numbers: numbers}} }
+func byNumber(numbers []int64) Criterion { return Criterion{Numbers: numbers} }
 
 // joinSubjects joins threads whose first messages have the same base subject (RFC 5256 §3,
 // REFERENCES, step 5). It changes the parents of nodes, and returns them with those of new missing

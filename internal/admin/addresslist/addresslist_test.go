@@ -44,12 +44,12 @@ func FuzzSplit(f *testing.F) {
 }
 
 func TestCheck(t *testing.T) {
-	for _, name := range strings.Fields("a a@x corp\\ann corp\\ann@x a.b+c@x-y.example *@x o'neil@x #c@x =1+1@x jörg@bücher.example a@my_host a@[192.0.2.1] a@[ipv6:::1]") {
+	for name := range strings.FieldsSeq("a a@x corp\\ann corp\\ann@x a.b+c@x-y.example *@x o'neil@x #c@x =1+1@x jörg@bücher.example a@my_host a@[192.0.2.1] a@[ipv6:::1]") {
 		if err := Check(name); err != nil {
 			t.Error(err)
 		}
 	}
-	for _, name := range strings.Fields(`mailto:a@x smtp:a <a@x> a@x,b@x a@b@x a@x, a@x; a@x. a@.x a@x..y a@x/ (bob) "a"@x 'a@x'`) {
+	for name := range strings.FieldsSeq(`mailto:a@x smtp:a <a@x> a@x,b@x a@b@x a@x, a@x; a@x. a@.x a@x..y a@x/ (bob) "a"@x 'a@x'`) {
 		if Check(name) == nil {
 			t.Errorf("%s passes", name)
 		}

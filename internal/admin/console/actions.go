@@ -354,5 +354,5 @@ var actions = map[string]action{
 func offerSubject(v *request) (string, error) { return v.field("owner"), nil }
 
 func (v *request) answerOffer(accept bool) error {
-	return v.change(admin.AnswerOffer{User: v.user.Name, OfferAnswer: admin.OfferAnswer{Owner: v.field("owner"), Accept: accept}})
+	return v.change(admin.AnswerOffer{User: v.user.Name, Owner: v.field("owner"), Accept: accept})
 }

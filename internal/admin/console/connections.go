@@ -111,7 +111,7 @@ func (v *request) connectionSubject(user string) (string, error) {
 
 // endConnection ends the connection that connectionSubject has checked.
 func (v *request) endConnection() (string, error) {
-	ended, err := v.do(admin.Disconnect{Selection: admin.Selection{LoginID: v.field("id")}})
+	ended, err := v.do(admin.Disconnect{LoginID: v.field("id")})
 	return endedText(ended), err
 }
 
@@ -119,7 +119,7 @@ func (v *request) endAllConnections() (string, error) {
 	if v.field("user") == "" {
 		return "", refuse(mailbox.Cannot, "the form has no user")
 	}
-	ended, err := v.do(admin.Disconnect{Selection: admin.Selection{User: v.field("user")}})
+	ended, err := v.do(admin.Disconnect{User: v.field("user")})
 	return endedText(ended) + v.remainingAccessNote(v.field("user")), err
 }
 

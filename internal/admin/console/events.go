@@ -47,9 +47,13 @@ func (p eventsPage) HasHomes() bool {
 
 // changeEvents changes the receiver or the dead letters in the row of the form.
 func (v *request) changeEvents(do string) (int, error) {
-	c := admin.EventChange{Do: do, Home: v.field("node"), Shard: v.field("shard")}
-	c.ID = v.field("id")
-	c.Group = v.field("group")
+	c := admin.EventChange{
+		Do:    do,
+		Home:  v.field("node"),
+		Shard: v.field("shard"),
+		ID:    v.field("id"),
+		Group: v.field("group"),
+	}
 	if c.Group == "" {
 		return 0, refuse(mailbox.Cannot, "the form names no receiver")
 	}

@@ -14,7 +14,6 @@ import (
 	"github.com/starling-mail/starling/internal/admin"
 	"github.com/starling-mail/starling/internal/mailstore/sqlite"
 	"github.com/starling-mail/starling/internal/testsupport/emptystore"
-	"github.com/starling-mail/starling/mailbox"
 )
 
 // newKeepingSite returns a site that keeps removed users and deleted mail, and its administrator's browser.
@@ -93,7 +92,7 @@ func TestSecondClick(t *testing.T) {
 		{"/users", "Restore", "Restore the user", "is restored.", nil},
 	} {
 		s, b := newKeepingSite(t)
-		carryOut(t, s, admin.AddAppPassword{User: ada, AppPassword: mailbox.AppPassword{Name: "Phone"}})
+		carryOut(t, s, admin.AddAppPassword{User: ada, Name: "Phone"})
 		carryOut(t, s, admin.NewUser{Name: "gone@example.org"})
 		carryOut(t, s, admin.RemoveUser{User: "gone@example.org"})
 		question := *b.get(c.path).press(c.button, c.fields...)
@@ -264,7 +263,7 @@ func (p *proxies) EventsOfNodes(context.Context, int) (nodes []admin.Events, una
 	for _, name := range []string{"n2", "n1"} {
 		nodes = append(nodes, admin.Events{
 			Receivers: []admin.Receiver{{EventGroup: group, Home: name, Failures: 8}},
-			Dead:      []admin.HomedEvent{{DeadEvent: admin.DeadEvent{ID: "upstream:1", Group: group.Name}, Home: name}},
+			Dead:      []admin.HomedEvent{{ID: "upstream:1", Group: group.Name, Home: name}},
 		})
 	}
 	return nodes, []string{"n3"}, nil
@@ -303,7 +302,7 @@ func TestRestoredUserIsStillDisabled(t *testing.T) {
 func TestMarkOfSelfServicePasswords(t *testing.T) {
 	const mark = "ends with the user's password"
 	s, b := newKeepingSite(t)
-	carryOut(t, s, admin.AddAppPassword{User: ada, AppPassword: mailbox.AppPassword{Name: "Scanner"}})
+	carryOut(t, s, admin.AddAppPassword{User: ada, Name: "Scanner"})
 	b.get(userPath(ada)).sees("Scanner").misses(mark)
 	newBrowser(t, s).logIn(ada, adaPassword).press("Create a password", "name", "Phone")
 	b.get(userPath(ada)).sees("Phone " + mark)

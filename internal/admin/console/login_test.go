@@ -25,7 +25,7 @@ func TestLogin(t *testing.T) {
 	b.logIn("@", "wrong").has(http.StatusForbidden).sees("The name or the password is wrong.")
 	b.logIn(" ADA@example.org", adaPassword).has(http.StatusOK).sees("My account", ada)
 
-	phone, err := s.o.Admin.Do(t.Context(), admin.AddAppPassword{User: ada, AppPassword: mailbox.AppPassword{Name: "Phone"}})
+	phone, err := s.o.Admin.Do(t.Context(), admin.AddAppPassword{User: ada, Name: "Phone"})
 	if err != nil {
 		t.Fatal(err)
 	}

@@ -15,7 +15,7 @@ func TestOffers(t *testing.T) {
 		o.Admin.Sharing = sharing.Watch(o.Admin.Store, zerolog.Nop())
 		t.Cleanup(o.Admin.Sharing.Close)
 	})
-	share := admin.ChangeRights{User: root, RightsChange: admin.RightsChange{Mailbox: "INBOX", Who: ada, Add: "lr"}}
+	share := admin.ChangeRights{User: root, Mailbox: "INBOX", Who: ada, Add: "lr"}
 	if _, err := s.o.Admin.Do(t.Context(), share); err != nil {
 		t.Fatal(err)
 	}

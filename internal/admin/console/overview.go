@@ -70,7 +70,7 @@ func figures(s status.Summary, nodes []Node) []figure {
 		waiting += n.Waiting
 	}
 	line := s.Timeline
-	recent := status.Period{Commands: s.Recent.Commands, Work: status.Work{Failures: s.Recent.Failures}}
+	recent := status.Period{Commands: s.Recent.Commands, Failures: s.Recent.Failures}
 	list := []figure{{
 		Value: number(s.Clients()),
 		Name:  "connected " + display.Noun(s.Clients(), "client"),

@@ -21,7 +21,7 @@ func (v *request) refusals(with func(name string) bool) ([]auth.Refusal, []strin
 
 // lockouts returns the present delays of a user's logins, as sentences.
 func (v *request) lockouts(user string) (list []string, err error) {
-	locked, err := v.do(admin.ListLockouts{Selection: admin.Selection{User: user}})
+	locked, err := v.do(admin.ListLockouts{User: user})
 	for _, l := range locked.Lockouts {
 		where := "new addresses"
 		if l.Address.IsValid() {

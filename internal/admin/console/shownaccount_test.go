@@ -6,7 +6,6 @@ import (
 	"testing"
 
 	"github.com/starling-mail/starling/internal/admin"
-	"github.com/starling-mail/starling/mailbox"
 )
 
 // TestFormsActOnShownAccount: between the page and the change, the name leaves the account.
@@ -25,7 +24,7 @@ func TestFormsActOnShownAccount(t *testing.T) {
 		{"Set", "Set the quota", []string{"storage", "1 GiB"}},
 		{"Revoke", "Revoke", nil},
 	}
-	rename := func(s *site) { carryOut(t, s, admin.RenameUser{User: ada, Renaming: admin.Renaming{To: newName}}) }
+	rename := func(s *site) { carryOut(t, s, admin.RenameUser{User: ada, To: newName}) }
 	for name, c := range map[string]struct {
 		change func(*site)
 		want   string
@@ -33,7 +32,7 @@ func TestFormsActOnShownAccount(t *testing.T) {
 		"replaced": {func(s *site) {
 			carryOut(t, s, admin.RemoveUser{User: ada})
 			carryOut(t, s, admin.NewUser{Name: ada, Aliases: []string{"lovelace@example.org"}})
-			carryOut(t, s, admin.AddAppPassword{User: ada, AppPassword: mailbox.AppPassword{Name: "Phone"}})
+			carryOut(t, s, admin.AddAppPassword{User: ada, Name: "Phone"})
 		}, "belongs to another account"},
 		"renamed": {rename, "was renamed to " + newName},
 		"renamed, with the old name as an alias": {func(s *site) {
@@ -42,7 +41,7 @@ func TestFormsActOnShownAccount(t *testing.T) {
 		}, "was renamed to " + newName},
 	} {
 		s, b := newKeepingSite(t)
-		carryOut(t, s, admin.AddAppPassword{User: ada, AppPassword: mailbox.AppPassword{Name: "Phone"}})
+		carryOut(t, s, admin.AddAppPassword{User: ada, Name: "Phone"})
 		page := *b.get(userPath(ada))
 		if all, bound := strings.Count(page.raw, `action="/do"`), strings.Count(page.raw, `name="account"`); all != bound+2 {
 			t.Errorf("%d of %d forms name the account, want all but those of the two connections", bound, all)
@@ -68,7 +67,7 @@ func TestFormsActOnShownAccount(t *testing.T) {
 
 func TestFormsOfRemovedUser(t *testing.T) {
 	s, b := newKeepingSite(t)
-	carryOut(t, s, admin.AddAppPassword{User: ada, AppPassword: mailbox.AppPassword{Name: "Phone"}})
+	carryOut(t, s, admin.AddAppPassword{User: ada, Name: "Phone"})
 	b.get(userPath(ada)).press("Revoke")
 	carryOut(t, s, admin.RemoveUser{User: ada})
 	b.press("Revoke").sees("no longer exists").misses("is revoked")
@@ -99,7 +98,7 @@ func TestAliasHasMoved(t *testing.T) {
 func TestOwnFormsActOnShownAccount(t *testing.T) {
 	s := newSite(t, nil)
 	for _, user := range []string{ada, root} {
-		carryOut(t, s, admin.AddAppPassword{User: user, AppPassword: mailbox.AppPassword{Name: "Phone"}})
+		carryOut(t, s, admin.AddAppPassword{User: user, Name: "Phone"})
 	}
 	b := newBrowser(t, s).logIn(ada, adaPassword)
 	page := *b.get("/account")
@@ -130,7 +129,7 @@ func TestOwnFormsActOnShownAccount(t *testing.T) {
 
 func TestRevokeActsOnShownPassword(t *testing.T) {
 	s := newSite(t, nil)
-	phone := admin.AddAppPassword{User: ada, AppPassword: mailbox.AppPassword{Name: "Phone"}}
+	phone := admin.AddAppPassword{User: ada, Name: "Phone"}
 	carryOut(t, s, phone)
 	own := newBrowser(t, s).logIn(ada, adaPassword).get("/account").press("Revoke")
 	helpDesk := newBrowser(t, s).logIn(root, rootPassword).get(userPath(ada)).press("Revoke")

@@ -100,7 +100,7 @@ func newTestNode(t *testing.T) *testNode {
 			return []mailstore.UpstreamStats{{Name: "dovecot", Users: 3, Watching: 2, Refused: 5}, {Name: "courier", Down: true}}
 		},
 		Servers: func() []mailstore.UpstreamServer {
-			return []mailstore.UpstreamServer{{Upstream: "pool", UpstreamStats: mailstore.UpstreamStats{Name: "dovecot1:993", Down: true}}}
+			return []mailstore.UpstreamServer{{Upstream: "pool", Name: "dovecot1:993", Down: true}}
 		},
 		Voters: func() map[string]bool { return map[string]bool{"n1": true} },
 		Relay:  func() []passthrough.Stats { return []passthrough.Stats{{Service: passthrough.POP3, Logins: 3}} },
@@ -122,7 +122,7 @@ func newTestNode(t *testing.T) *testNode {
 		},
 		Differences: func() int { return 1 },
 		Groups: func() []Group {
-			return []Group{{Shard: "eu", Group: mailstore.Group{Name: "webhook:crm", Behind: 4, Since: time.Now().Add(-time.Hour), Dead: 2, Paused: true}}}
+			return []Group{{Shard: "eu", Name: "webhook:crm", Behind: 4, Since: time.Now().Add(-time.Hour), Dead: 2, Paused: true}}
 		},
 		Search:  func() search.Stats { return search.Stats{} },
 		Watches: func() Watches { return Watches{} },

@@ -80,7 +80,7 @@ func TestListLimits(t *testing.T) {
 // TestScanOfLargeSource has the counts of a passwd-file of 64 MiB with short lines.
 func TestScanOfLargeSource(t *testing.T) {
 	l := &reading{visit: func(auth.ListedUser) {}}
-	user := Entry{ListedUser: auth.ListedUser{Fields: make([][2]string, 6)}}
+	user := Entry{Fields: make([][2]string, 6)}
 	for range (64 << 20) / 40 {
 		l.keep(user)
 	}

@@ -64,7 +64,7 @@ func (l *reading) passwdLine(line string) (u auth.ListedUser, err error) {
 		return u, errors.New("extra fields such as nologin count only after the seventh colon")
 	}
 	if len(fields) > extraFields {
-		for _, f := range strings.Fields(fields[extraFields]) {
+		for f := range strings.FieldsSeq(fields[extraFields]) {
 			if err := l.extraField(&u, f); err != nil {
 				return u, err
 			}

@@ -55,7 +55,7 @@ func TestRefusalCountsForItsClass(t *testing.T) {
 func TestLengthOfPause(t *testing.T) {
 	for broken, length := range map[bool]time.Duration{false: time.Hour, true: Interval} {
 		synctest.Test(t, func(t *testing.T) {
-			s := &service{Prober: Prober{RefusalLife: time.Hour}, broken: broken}
+			s := &service{RefusalLife: time.Hour, broken: broken}
 			s.want(t, Login{Subject: "ada"}, nil, 1)
 			time.Sleep(length - time.Second)
 			s.want(t, Login{Subject: "bob"}, nil, 1)

@@ -213,7 +213,7 @@ func (s *SQL) row(ctx context.Context, l Login) (row, error) {
 	charsetError := err
 	_, err = s.run(ctx, l)
 	if err == nil || errors.Is(err, errEntry) || errors.Is(err, ErrUnknown) {
-		return row{Entry: Entry{charsetError: charsetError}}, ErrUnknown
+		return row{charsetError: charsetError}, ErrUnknown
 	}
 	return row{}, err
 }

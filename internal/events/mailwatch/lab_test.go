@@ -198,7 +198,7 @@ func (l *lab) nodeSince(ago time.Duration, mailboxes ...string) *Watcher {
 		if l.down.Load() {
 			return &mailbox.Error{Kind: mailbox.Unavailable, Op: "connect"}
 		}
-		return connect(upstream.RoutedLogin{Upstream: "u", User: user, Account: user, Login: connpool.Login{Auth: conn.Password(user, "secret")}})
+		return connect(upstream.RoutedLogin{Upstream: "u", User: user, Account: user, Auth: conn.Password(user, "secret")})
 	}
 	w := New(Options{Store: store, Journal: Feed{l.store}, Interval: time.Hour, Route: route})
 	l.Cleanup(func() {

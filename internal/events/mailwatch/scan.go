@@ -124,7 +124,7 @@ func (s *scan) restart() {
 	if reset {
 		s.poll.state.LastReset = time.Now().UTC()
 		box := newmail.Mailbox{ID: s.box.ID, Name: s.box.Name, UIDValidity: s.box.UIDValidity}
-		s.poll.reportStatus(newmail.Status{Kind: newmail.WatchReset, Origin: newmail.Origin{Mailbox: box}})
+		s.poll.reportStatus(newmail.Status{Kind: newmail.WatchReset, Mailbox: box})
 	}
 }
 

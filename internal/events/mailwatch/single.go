@@ -162,7 +162,7 @@ func (s *Single) route(ctx context.Context, caps imap.CapSet, connect func(upstr
 			Name:     s.User,
 			User:     s.User,
 			Account:  s.User,
-			Login:    connpool.Login{Auth: auth},
+			Auth:     auth,
 		})
 	}
 	err := logIn()

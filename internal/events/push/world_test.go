@@ -166,7 +166,7 @@ func (w *world) arrive(subjects ...string) {
 func (w *world) mail(folder, subject string) newmail.Mail {
 	summary := message.Summary{From: message.Contact{Address: "g@example.org"}, Subject: subject, Preview: subject}
 	return newmail.Mail{
-		Origin:  newmail.Origin{User: w.user.Name, Account: w.user.Account, Mailbox: newmail.Mailbox{Name: folder}},
+		User: w.user.Name, Account: w.user.Account, Mailbox: newmail.Mailbox{Name: folder},
 		Message: newmail.Message{UID: 1, Arrived: true, Summary: summary},
 	}
 }

@@ -66,10 +66,10 @@ func BenchmarkEncodeFetch(b *testing.B) {
 func TestEncoderAllocatesNothing(t *testing.T) {
 	flags := []imap.Flag{imap.FlagSeen, "$Junk"}
 	date := time.Date(2024, 2, 1, 3, 4, 5, 0, time.FixedZone("", 3600))
-	section := &FetchSection{FetchItemBodySection: imap.FetchItemBodySection{
+	section := &FetchSection{
 		Part: []int{1, 2}, Specifier: imap.PartSpecifierHeader, HeaderFields: []string{"From", "X Y"},
 		Partial: &imap.SectionPartial{Offset: 5, Size: 6},
-	}}
+	}
 	set := imap.UIDSet{{Start: 1, Stop: 5}, {Start: 9, Stop: 9}}
 	list := &imap.ListData{Attrs: []imap.MailboxAttr{imap.MailboxAttrHasNoChildren}, Delim: '/', Mailbox: "Entwürfe/x"}
 	status, data := &imap.StatusOptions{NumMessages: true, UIDNext: true}, &imap.StatusData{Mailbox: "x"}

@@ -145,17 +145,14 @@ func (d *Decoder) fetchItem(f *FetchItems, allowMacro bool) {
 		d.addSection(f, FetchSection{Kind: SectionRFC822})
 	case "RFC822.HEADER":
 		d.addSection(f, FetchSection{
-			Kind: SectionRFC822Header,
-			FetchItemBodySection: imap.FetchItemBodySection{
-				Specifier: imap.PartSpecifierHeader, Peek: true,
-			},
+			Kind:      SectionRFC822Header,
+			Specifier: imap.PartSpecifierHeader,
+			Peek:      true,
 		})
 	case "RFC822.TEXT":
 		d.addSection(f, FetchSection{
-			Kind: SectionRFC822Text,
-			FetchItemBodySection: imap.FetchItemBodySection{
-				Specifier: imap.PartSpecifierText,
-			},
+			Kind:      SectionRFC822Text,
+			Specifier: imap.PartSpecifierText,
 		})
 	default:
 		switch {

@@ -294,7 +294,7 @@ func TestSectionNames_RFC9051_7_5_2(t *testing.T) {
 
 func TestFetchResponse_RFC9051_7_5_2(t *testing.T) {
 	body := &FetchSection{}
-	size := &FetchSection{Kind: SectionBinarySize, FetchItemBodySection: imap.FetchItemBodySection{Part: []int{1}}}
+	size := &FetchSection{Kind: SectionBinarySize, Part: []int{1}}
 	var out strings.Builder
 	var e Encoder
 	for n := range uint32(2) {

@@ -55,7 +55,7 @@ func TestFetchSections_RFC9051_6_4_5_1(t *testing.T) {
 		{`FETCH 1 BINARY.PEEK[1.2]<3.4>`, section(SectionBinary, imap.FetchItemBodySection{Part: []int{1, 2}, Peek: true, Partial: partial(3, 4)})},
 		{`FETCH 1 BINARY.SIZE[3]`, section(SectionBinarySize, imap.FetchItemBodySection{Part: []int{3}, Peek: true})},
 		{`FETCH 1 (FLAGS BODY[] BODY[1])`, Fetch{Set: seqs(1, 1), Items: FetchItems{Flags: true, Sections: []FetchSection{
-			{}, {FetchItemBodySection: imap.FetchItemBodySection{Part: []int{1}}}}}}},
+			{}, {Part: []int{1}}}}}},
 		{`FETCH 1 BODY[MIME]`, nil},
 		{`FETCH 1 BODY[0]`, nil},
 		{`FETCH 1 BODY[1.]`, nil},

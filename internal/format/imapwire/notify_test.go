@@ -22,7 +22,7 @@ func TestNotify_RFC5465_8(t *testing.T) {
 		{`NOTIFY SET STATUS (selected (MessageNew (UID BODY.PEEK[HEADER]) MessageExpunge)) (subtree Lists (MailboxName)) (mailboxes (a "b c") NONE)`,
 			Notify{Status: true, Groups: []EventGroup{
 				{Filter: NotifySelected, Events: numbers, Fetch: &FetchItems{UID: true, Sections: []FetchSection{
-					{FetchItemBodySection: imap.FetchItemBodySection{Specifier: imap.PartSpecifierHeader, Peek: true}}}}},
+					{Specifier: imap.PartSpecifierHeader, Peek: true}}}},
 				{Filter: NotifySubtree, Mailboxes: []string{"Lists"}, Events: MailboxName},
 				{Filter: NotifyMailboxes, Mailboxes: []string{"a", "b c"}},
 			}}},

@@ -102,7 +102,7 @@ Content-Type: multipart/related; boundary=d
 	mailInMail := parse(crlf("Content-Type: message/rfc822\n\nA: b\n\ntext"), 0)
 	for path, want := range map[string]Range{"[1]": {32, 44}, "[1 1]": {40, 44}} {
 		var p []int
-		for range strings.Fields(path) {
+		for range strings.FieldsSeq(path) {
 			p = append(p, 1)
 		}
 		if r, ok := mailInMail.Section(p, Whole); !ok || r != want {

@@ -1,6 +1,9 @@
 package message
 
-import "bytes"
+import (
+	"bytes"
+	"slices"
+)
 
 // maxBoundary is the longest boundary recognised. RFC 2046 §5.1.1 allows 70 octets.
 const maxBoundary = 500
@@ -74,8 +77,8 @@ func (p *Parser) delimiter(line []byte) (i int, closing bool) {
 	}
 	line = bytes.TrimRight(line[2:], " \t\r\n") // transport padding (RFC 2046 §5.1.1)
 	i = -1
-	for j := len(p.stack) - 1; j >= 0; j-- {
-		b := p.stack[j].boundary
+	for j, open := range slices.Backward(p.stack) {
+		b := open.boundary
 		if b == "" || len(line) < len(b) || string(line[:len(b)]) != b {
 			continue
 		}

@@ -2,6 +2,7 @@ package incoming
 
 import (
 	"crypto/sha256"
+	"slices"
 	"sync"
 
 	"github.com/starling-mail/starling/internal/mailstore/blob"
@@ -68,8 +69,8 @@ func (d *Draft) learn(w *work) {
 	for _, id := range m.InReplyTo {
 		add(id)
 	}
-	for i := len(m.References) - 1; i >= 0; i-- {
-		add(m.References[i])
+	for _, id := range slices.Backward(m.References) {
+		add(id)
 	}
 	switch {
 	case len(m.References) > 0 && m.References[0] != "":

@@ -103,7 +103,7 @@ func (s *Store) ChangeIndex(ctx context.Context, id mailbox.ID, c mailstore.Inde
 		}
 		for _, n := range c.Add {
 			t.w.lastBlock++
-			b := indexBlock{IndexBlock: mailstore.IndexBlock{ID: t.w.lastBlock, Head: bytes.Clone(n.Head)}}
+			b := indexBlock{ID: t.w.lastBlock, Head: bytes.Clone(n.Head)}
 			for i := range n.Parts {
 				part := bytes.Clone(n.Part(i))
 				b.parts = append(b.parts, part)

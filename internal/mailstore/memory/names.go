@@ -127,10 +127,11 @@ func (t *tx) create(a *account, name string, use []imap.MailboxAttr) (*box, erro
 		return nil, err
 	}
 	a.validity++
-	b := &box{owner: a, Info: mailstore.Info{
-		ID: t.w.newID(), Account: a.user.Account, Name: name, UIDValidity: a.validity, SpecialUse: use,
+	b := &box{
+		owner: a,
+		ID:    t.w.newID(), Account: a.user.Account, Name: name, UIDValidity: a.validity, SpecialUse: use,
 		ModSeq: 1, Counts: mailbox.Counts{UIDNext: 1}, RecentFrom: 1,
-	}}
+	}
 	a.boxes[name] = b
 	t.emit(mailbox.Event{Kind: mailbox.EventCreated, Account: b.Account, Mailbox: b.ID, Name: name})
 	return b, nil

@@ -29,7 +29,7 @@ type failingQueue struct {
 }
 
 func newFailingQueue(refuses string) *failingQueue {
-	q := &failingQueue{eventStore: eventStore{Groups: memory.New(memory.Options{}).Open(memory.Node{})}}
+	q := &failingQueue{Groups: memory.New(memory.Options{}).Open(memory.Node{})}
 	q.refuses.Store(refuses)
 	return q
 }

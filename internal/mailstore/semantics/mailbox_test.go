@@ -112,7 +112,7 @@ var anyFlags = rapid.Custom(func(t *rapid.T) mailbox.Flags {
 // fill returns a mailbox with random messages. Their UIDs have gaps, and their ModSeqs differ, as
 // in a mailbox that has often changed.
 func fill(t *rapid.T) *slowMailbox {
-	s := &slowMailbox{Mailbox: Mailbox{Op: "test", Line: 7, Limits: Keywords{}.WithDefaults()}}
+	s := &slowMailbox{Op: "test", Line: 7, Limits: Keywords{}.WithDefaults()}
 	s.ID, s.Account, s.UIDValidity = mailbox.NewID(), mailbox.AccountID(mailbox.NewID()), 5
 	s.ModSeq, s.Counts.UIDNext = 100, 1
 	for range rapid.IntRange(0, 8).Draw(t, "messages") {
@@ -288,7 +288,7 @@ func TestAddRefused(t *testing.T) {
 
 func TestRenameInbox(t *testing.T) {
 	rapid.Check(t, func(t *rapid.T) {
-		inbox, to := fill(t), &slowMailbox{Mailbox: Mailbox{Line: 7}}
+		inbox, to := fill(t), &slowMailbox{Line: 7}
 		to.ID, to.ModSeq, to.Counts.UIDNext = mailbox.NewID(), 1, 1
 		if len(inbox.messages) == 0 {
 			t.Skip("nothing to move")

@@ -57,7 +57,7 @@ func TestGroupSourcesMove(t *testing.T) {
 // TestGroupSourceAway checks that a shard that has never been reached is listed as a source. All
 // calls to this source must fail with kind Unavailable.
 func TestGroupSourceAway(t *testing.T) {
-	s := &Store{shards: []*shard{{Shard: Shard{Name: "b", Postgres: postgres.Options{}}}}}
+	s := &Store{shards: []*shard{{Name: "b", Postgres: postgres.Options{}}}}
 	for _, source := range s.GroupSources() {
 		_, leased := source.LeaseGroup(t.Context(), "index", "x", time.Hour)
 		_, listed := source.GroupList(t.Context())

@@ -66,7 +66,7 @@ func (s *Store) backedUp(f *Backups, done mailstore.Backup) error {
 	folder := filepath.Clean(f.dir)
 	was := s.backupRecord()
 	r := backupRecord{
-		BackupState: mailstore.BackupState{Folder: folder, Time: done.Time, Damaged: done.Damaged, Vanished: done.Vanished},
+		Folder: folder, Time: done.Time, Damaged: done.Damaged, Vanished: done.Vanished,
 	}
 	begunAgain := f.newest().Number == 1
 	if was.Damaged && was.Folder == folder && !begunAgain {

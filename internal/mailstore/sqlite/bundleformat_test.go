@@ -5,7 +5,6 @@ import (
 	"slices"
 	"testing"
 
-	"github.com/starling-mail/starling/internal/mailstore/semantics"
 	"github.com/starling-mail/starling/mailbox"
 )
 
@@ -13,7 +12,7 @@ import (
 func TestBundleFormat(t *testing.T) {
 	t.Parallel()
 	first := bundleEntry{created: 4, received: 5, zone: -6, sent: 7,
-		Message: semantics.Message{UID: 1, Body: 2, Size: 3, ModSeq: 8, Flags: mailbox.Flags{System: 9, Keywords: "k"}}}
+		UID: 1, Body: 2, Size: 3, ModSeq: 8, Flags: mailbox.Flags{System: 9, Keywords: "k"}}
 	second := first
 	second.UID = 3
 	second.Size = 2

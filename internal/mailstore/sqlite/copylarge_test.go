@@ -67,7 +67,7 @@ func leftovers(t testing.TB, s *Store) (n int64) {
 // written begins a large COPY or MOVE of the messages 1 to n and stops before its last transaction.
 func written(t *testing.T, s *Store, from, to mailbox.ID, move bool, n int) *largeCopy {
 	t.Helper()
-	l := &largeCopy{s: s, lock: newBoxLock(), transfer: transfer{op: "test", move: move}, from: from, to: to}
+	l := &largeCopy{s: s, lock: newBoxLock(), op: "test", move: move, from: from, to: to}
 	if err := s.writeFor(t.Context(), l.lock, l.op, func(t *tx) error {
 		src, dst, err := findEnds(t.c, l.op, from, to)
 		t.lockBoxes(src, dst)

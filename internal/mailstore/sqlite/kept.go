@@ -189,7 +189,7 @@ func (t *tx) keep(b *box, list []semantics.Message, modseq mailbox.ModSeq, user 
 				b.num, uint32(r.Start), uint32(r.Stop))
 		}
 	}
-	return t.addKept(keptBox{box: box{num: -b.num, acct: b.acct}}, semantics.Charge(1, list))
+	return t.addKept(keptBox{num: -b.num, acct: b.acct}, semantics.Charge(1, list))
 }
 
 // discardBox keeps the messages of a mailbox that is being deleted. If there are none to keep,

@@ -140,7 +140,7 @@ func oldestKept(c *sqlite3.Conn, box, boxDeleted int64, limit int) ([]semantics.
 	}
 	return collect(c, query, func(r *sqlite3.Stmt) semantics.KeptMessage {
 		return semantics.KeptMessage{
-			Message: semantics.Message{UID: imap.UID(r.Int(0)), Size: r.Int(1), Body: r.Int(2)},
+			UID: imap.UID(r.Int(0)), Size: r.Int(1), Body: r.Int(2),
 			Deleted: cmp.Or(boxDeleted, r.Int(3)),
 		}
 	}, box, limit)

@@ -105,7 +105,7 @@ func (s *Store) newMarker(ctx context.Context) (*marker, error) {
 	if err != nil {
 		return nil, err
 	}
-	m := &marker{logMark: logMark{system: s.system, line: h.Line, position: h.Position, base: h.Position}}
+	m := &marker{system: s.system, line: h.Line, position: h.Position, base: h.Position}
 	// After this, the database file has the store's Line, also if the store is new or has jumped.
 	if err := s.wal.moveAll(); err != nil {
 		s.wal.report(err)

@@ -108,7 +108,7 @@ func (n *labNode) start() {
 	}
 	start := time.Now()
 	o.Director, err = director.New(director.Options{
-		Settings:   director.Settings{Lease: 5 * time.Second, Rate: 1},
+		Lease: 5 * time.Second, Rate: 1,
 		Peers:      n,
 		Decisions:  decisions,
 		Placements: n.records,

@@ -45,7 +45,7 @@ func (c *Coordinator) plan(ctx context.Context, run *migrationRun, r migrationpl
 	p = migrationplan.Plan{ID: run.id, User: run.user, HasRecord: hasRecord(run.record)}
 	run.target, err = c.o.Proxy.StorageNamed(ctx, run.user, r.To)
 	if upstream, _, _ := strings.Cut(r.To, "/"); err != nil && c.isUpstream(upstream) {
-		run.target = &proxy.Storage{Side: placement.Side{Name: r.To}} // such as a lookup without the user
+		run.target = &proxy.Storage{Name: r.To} // such as a lookup without the user
 		return refuse(run, r, p, errors.Join(err, c.findSourceNames(ctx, run)))
 	}
 	if err != nil {

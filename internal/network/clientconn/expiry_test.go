@@ -28,7 +28,7 @@ func TestExpiring(t *testing.T) {
 	} {
 		until := now.Add(c.left)
 		leaf := &x509.Certificate{NotBefore: until.Add(-c.life), NotAfter: until}
-		pair := LoadedPair{KeyPair: KeyPair{Cert: "a.crt", Key: "a.key"}, Certificate: tls.Certificate{Leaf: leaf}}
+		pair := LoadedPair{Cert: "a.crt", Key: "a.key", Certificate: tls.Certificate{Leaf: leaf}}
 		certs := NewCertificates(pair, pair)
 		if got := certs.Expiring(20*day, now); len(got) != c.want {
 			t.Errorf("certificate valid for %v, %v left: Expiring returned %v, want %d elements", c.life, c.left, got, c.want)

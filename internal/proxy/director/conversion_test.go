@@ -20,7 +20,7 @@ func startWithFiles(t *testing.T, dir string) (d *Director, stop func()) {
 	table, err := placement.Open(filepath.Join(dir, "migrations.jsonl"))
 	must(t, err)
 	decisions := newDecisions(t, filepath.Join(dir, "servers.json"))
-	d, err = New(Options{Settings: Settings{Lease: lease, Rate: 100}, Decisions: decisions, Placements: table})
+	d, err = New(Options{Lease: lease, Rate: 100, Decisions: decisions, Placements: table})
 	must(t, err)
 	return d, func() {
 		d.Close()
@@ -97,7 +97,7 @@ func TestConvertedMigrations(t *testing.T) {
 
 // TestConversionKeepsLaterRecord: a stored decision can have a new move together with an old migration.
 func TestConversionKeepsLaterRecord(t *testing.T) {
-	d := mustNew(t, Options{Settings: Settings{Lease: lease}})
+	d := mustNew(t, Options{Lease: lease})
 	_, err := d.Place(t.Context(), placement.Record{User: "ada", Place: "new", Switch: "1", Migration: done})
 	must(t, err)
 	move := Decision{Key: Moved + "ada", Value: "pool/a", At: time.Now().Add(time.Hour), Migration: done}

@@ -240,7 +240,7 @@ func (c *core) withdraw(u *user) {
 	u.wanted, u.granted = false, false
 	u.votes = 0
 	u.done = nil
-	c.send(task{question: question{kind: askRelease, user: u.key}})
+	c.send(task{kind: askRelease, user: u.key})
 }
 
 // send queues a task for all voters with a session. The others are asked when they have one.
@@ -264,7 +264,7 @@ func (c *core) grant(u *user) bool {
 	if u.granted {
 		u.asked = askConsent // a remaining voter has missed a part of the history
 		for _, server := range u.previous {
-			c.send(task{question: question{kind: askPrevious, user: u.key, server: server}})
+			c.send(task{kind: askPrevious, user: u.key, server: server})
 		}
 	}
 	return u.granted

@@ -51,7 +51,7 @@ func mustNew(t testing.TB, o Options) *Director {
 // alone returns a Director without a cluster, with a pool of three servers.
 func alone(t testing.TB, file string) *Director {
 	pools := []Pool{{Name: "pool", Servers: []string{"a", "b", "c"}}}
-	return mustNew(t, Options{Settings: Settings{Lease: time.Second, Rate: 1000, Pools: pools}, Decisions: newDecisions(t, file)})
+	return mustNew(t, Options{Lease: time.Second, Rate: 1000, Pools: pools, Decisions: newDecisions(t, file)})
 }
 
 func (d *Director) mustHold(t testing.TB, user string) *Hold {
@@ -187,12 +187,10 @@ func FuzzMessages(f *testing.F) {
 	f.Add([]byte(`S{"waiting":[1],"reachable":[2],"settings":{"a":"b"},"lease":1}`))
 	f.Add([]byte(`F{"key":"user a","at":"2027-01-01T00:00:00Z","migration":{"state":"done"}}`))
 	d := mustNew(f, Options{
-		Settings: Settings{
-			Voters: []string{"self"},
-			Lease:  time.Second,
-			Rate:   1000,
-			Pools:  []Pool{{Name: "pool", Servers: []string{"a", "b", "c"}}},
-		},
+		Voters: []string{"self"},
+		Lease:  time.Second,
+		Rate:   1000,
+		Pools:  []Pool{{Name: "pool", Servers: []string{"a", "b", "c"}}},
 		// The director asks the voters that a message names.
 		Peers: direct{"self", new(sync.Map), new(atomic.Int64)},
 	})
@@ -252,7 +250,7 @@ func BenchmarkUsers(b *testing.B) {
 		for i := range nodes {
 			name := fmt.Sprint("n", i)
 			pools := []Pool{{Name: "pool", Servers: servers}}
-			d := mustNew(b, Options{Peers: direct{name, all, requests}, Clock: systemClock, Settings: Settings{Voters: []string{"n0", "n1", "n2"}, Lease: 10 * time.Second, Pools: pools}})
+			d := mustNew(b, Options{Peers: direct{name, all, requests}, Clock: systemClock, Voters: []string{"n0", "n1", "n2"}, Lease: 10 * time.Second, Pools: pools})
 			all.Store(name, d)
 			list = append(list, d)
 		}

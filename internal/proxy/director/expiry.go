@@ -103,7 +103,7 @@ func (h *Hold) Refused() (getsAnother bool) {
 		group.kept = false
 	}
 	h.u.server.health.Avoid(group.name)
-	d.send(task{question: question{kind: askKeep, user: group.key}})
+	d.send(task{kind: askKeep, user: group.key})
 	return true
 }
 
@@ -126,12 +126,12 @@ func (d *Director) updateExpiry(u *user) {
 	s := u.server
 	isUnanswered := d.keepForAbandonedWork(u)
 	if u.served || isUnanswered {
-		d.send(task{question: question{kind: askKeep, user: group.key, server: s.hash}})
+		d.send(task{kind: askKeep, user: group.key, server: s.hash})
 		s.lastServed = time.Now()
 		d.noteVacancy(s)
 	}
 	hasFailed := u.leaving || !u.served && s.health.FailedFor(u.name) // other nodes do not know of it
 	if hasFailed && !d.mustStay(group, s) && s != d.homeOf(group) {
-		d.send(task{question: question{kind: askKeep, user: group.key}})
+		d.send(task{kind: askKeep, user: group.key})
 	}
 }

@@ -70,7 +70,7 @@ func TestUnfinishedMovesHoldUpDrain(t *testing.T) {
 func TestPoolsAreDrainedIndependently(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		pools := []Pool{{Name: "slow", Servers: testServers}, {Name: "quick", Servers: testServers}}
-		d := mustNew(t, Options{Settings: Settings{Lease: time.Second, Rate: 1, Pools: pools}})
+		d := mustNew(t, Options{Lease: time.Second, Rate: 1, Pools: pools})
 		d.CountRelocation("slow")
 		holds := map[string]*Hold{}
 		for _, p := range pools {

@@ -47,7 +47,7 @@ func TestNodesLearnPlacements(t *testing.T) {
 func TestMoveKeepsPlacement(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		testwait.LimitBubble(t)
-		d := mustNew(t, Options{Settings: Settings{Lease: lease}})
+		d := mustNew(t, Options{Lease: lease})
 		decide := func(value string) {
 			time.Sleep(time.Second)
 			_, err := d.Decide(t.Context(), Moved+"ada", value)

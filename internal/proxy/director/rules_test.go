@@ -184,7 +184,7 @@ func TestDeadServer(t *testing.T) {
 func TestCheck(t *testing.T) {
 	inBubble(t, 0, func(t *testing.T, n *network) {
 		d := n.startAll("n1")[0]
-		for left := len(testServers) - 1; left >= 0; left-- {
+		for left := range slices.Backward(testServers) {
 			h := d.mustHold(t, "ada")
 			releaseOnDemand(t, h)
 			synctest.Wait()

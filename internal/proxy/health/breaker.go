@@ -111,7 +111,7 @@ func (b *breaker) addElsewhere(account string, at time.Time, outcome Outcome) {
 	if known || len(b.failures) == 0 || len(b.failures) >= maxFailures { // alone, they are that node's matter
 		return
 	}
-	b.failures[account] = failure{first: at, last: at, Result: Result{Outcome: outcome}, elsewhere: true}
+	b.failures[account] = failure{first: at, last: at, Outcome: outcome, elsewhere: true}
 }
 
 // forgetElsewhereBefore is for a success that another node has had at a time.

@@ -168,8 +168,7 @@ func (m *Machine) beginCommand(p piece) (admitted bool) {
 	if !m.observer.Admits(name) {
 		return false
 	}
-	c := command{tag: string(tag), name: name, effect: effectOf(kind)}
-	c.Start = m.observer.Began(name, p.data)
+	c := command{tag: string(tag), name: name, effect: effectOf(kind), Start: m.observer.Began(name, p.data)}
 	c.readFirst(arguments, p)
 	m.pending = append(m.pending, c)
 	m.sending = true

@@ -384,16 +384,14 @@ func (m *Mirror) Snapshot() *mailstore.Snapshot {
 	m.mu.Lock()
 	defer m.mu.Unlock()
 	s := &mailstore.Snapshot{
-		Info: mailstore.Info{
-			ID:          m.o.Mailbox,
-			Account:     m.o.Account,
-			UIDValidity: m.o.UIDValidity,
-			ModSeq:      m.modseq,
-			Counts:      m.counts(),
-		},
-		Line:     m.epoch,
-		Keywords: m.messages.flags.keywords(),
-		Floor:    m.modseq - mailbox.ModSeq(len(m.log)),
+		ID:          m.o.Mailbox,
+		Account:     m.o.Account,
+		UIDValidity: m.o.UIDValidity,
+		ModSeq:      m.modseq,
+		Counts:      m.counts(),
+		Line:        m.epoch,
+		Keywords:    m.messages.flags.keywords(),
+		Floor:       m.modseq - mailbox.ModSeq(len(m.log)),
 	}
 	for e := range m.messages.all(m.floor) {
 		uidset.Add(&s.UIDs, e.uid)

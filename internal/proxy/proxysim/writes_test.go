@@ -131,14 +131,14 @@ func (r *writeRun) checkPromises(t *testing.T) {
 		hidden := p.kind != expunged && !slices.Contains(present, p.uid) // one event may cover both changes
 		if p.kind == expunged && p.shared && p.uid > firstMessages {
 			// The message may have come and gone before the publisher has heard of it.
-			arrival := promise{change: change{kind: added, uid: p.uid}, box: p.box}
+			arrival := promise{kind: added, uid: p.uid, box: p.box}
 			hidden = !slices.ContainsFunc(events, arrival.isKeptBy)
 		}
 		if !hidden && !slices.ContainsFunc(events, p.isKeptBy) {
 			t.Errorf("no event names the change %d %s of UID %d in %s at %s", p.kind, p.keyword, p.uid, p.place.mailbox, p.at.Format("04:05.000"))
 		}
 		for _, uid := range present {
-			invented := promise{change: change{kind: expunged, uid: uid}, box: p.box}
+			invented := promise{kind: expunged, uid: uid, box: p.box}
 			if slices.ContainsFunc(events, invented.isKeptBy) {
 				t.Errorf("an event reports the expunge of UID %d in %s, which exists", uid, p.place.mailbox)
 			}

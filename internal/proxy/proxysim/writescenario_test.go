@@ -79,7 +79,7 @@ type writeScenario struct {
 
 func newWriteScenario(seed uint64) *writeScenario {
 	r := rand.New(rand.NewPCG(seed, 1))
-	s := &writeScenario{scenario: scenario{
+	s := &writeScenario{
 		nodes:       pick(r, 1, 1, 2),
 		hidden:      strings.Fields("OBJECTID " + pick(r, "", "", "QRESYNC", "MOVE", "IDLE NOTIFY", "QRESYNC CONDSTORE NOTIFY MOVE")),
 		dovecot:     pick(r, true, false),
@@ -87,7 +87,7 @@ func newWriteScenario(seed uint64) *writeScenario {
 		noTrust:     pick(r, false, false, true),
 		roundTrip:   pick(r, time.Millisecond, 10*time.Millisecond, 30*time.Millisecond),
 		reportDelay: pick(r, 0, 500*time.Millisecond, 5*time.Second),
-	}}
+	}
 	if seed%5 == 2 {
 		s.jitter = 100 * time.Millisecond
 		s.jitterSeed = seed

@@ -236,7 +236,7 @@ func (s *Store) learn(sess *session, name string, st *imapclient.StatusData) *bo
 		s.drop(named)
 		report(named, named.event(mailbox.EventUIDValidityChanged))
 	}
-	b := &box{Box: Box{ID: id, Account: sess.id}, trackedID: trackedID, session: sess, name: name, uidValidity: st.UIDValidity}
+	b := &box{ID: id, Account: sess.id, trackedID: trackedID, session: sess, name: name, uidValidity: st.UIDValidity}
 	b.status.Store(st)
 	b.generation.Store(rand.Uint64())
 	if same != nil {

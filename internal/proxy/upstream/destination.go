@@ -37,7 +37,7 @@ func (r remote) Destination(ctx context.Context, name string) (info mailstore.In
 	}
 
 	id := mailbox.ID(hash("starling destination", fmt.Sprint(rand.Uint64(), rand.Uint64())))
-	b := &box{Box: Box{ID: id, Account: sess.id}, session: sess, name: sess.serverName(name), onlyName: true}
+	b := &box{ID: id, Account: sess.id, session: sess, name: sess.serverName(name), onlyName: true}
 	b.status.Store(new(imapclient.StatusData))
 	s.mu.Lock()
 	defer s.mu.Unlock()

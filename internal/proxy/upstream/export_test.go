@@ -5,7 +5,6 @@ import (
 	"net/netip"
 
 	"github.com/starling-mail/starling/eventbus"
-	"github.com/starling-mail/starling/internal/proxy/connpool"
 	"github.com/starling-mail/starling/internal/proxy/imapclient"
 	"github.com/starling-mail/starling/mailbox"
 )
@@ -17,7 +16,8 @@ func (s *Store) LoginOf(remote netip.Addr, name, password string) RoutedLogin {
 		Name:     name,
 		User:     name,
 		Account:  name,
-		Login:    connpool.Login{Auth: imapclient.Password(name, password), Remote: remote},
+		Auth:     imapclient.Password(name, password),
+		Remote:   remote,
 	}
 }
 

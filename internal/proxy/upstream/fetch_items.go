@@ -184,9 +184,9 @@ func plainSection(s *imapwire.FetchSection) imapwire.FetchSection {
 	case imapwire.SectionRFC822:
 		p = imapwire.FetchSection{}
 	case imapwire.SectionRFC822Header:
-		p = imapwire.FetchSection{FetchItemBodySection: imap.FetchItemBodySection{Specifier: imap.PartSpecifierHeader}}
+		p = imapwire.FetchSection{Specifier: imap.PartSpecifierHeader}
 	case imapwire.SectionRFC822Text:
-		p = imapwire.FetchSection{FetchItemBodySection: imap.FetchItemBodySection{Specifier: imap.PartSpecifierText}}
+		p = imapwire.FetchSection{Specifier: imap.PartSpecifierText}
 	}
 	p.HeaderFields, p.HeaderFieldsNot = fields(p.HeaderFields), fields(p.HeaderFieldsNot)
 	return p

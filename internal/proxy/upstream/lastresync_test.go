@@ -72,7 +72,7 @@ func TestEventsOfLastWrites(t *testing.T) {
 			s.login()
 			work := s.lookup("Work").ID
 			other := s.lookup("Other").ID
-			source := &slowSource{recordingSource: recordingSource{mailbox: "Work"}}
+			source := &slowSource{mailbox: "Work"}
 			s.boxes[work][0].source = source
 			leave := s.Watch(work)
 			synctest.Sleep(time.Second)
@@ -107,7 +107,7 @@ func TestLastResyncEnds(t *testing.T) {
 			work := s.lookup("Work").ID
 			other := s.lookup("Other").ID
 			b := s.boxes[work][0]
-			source := &slowSource{recordingSource: recordingSource{mailbox: "Work"}}
+			source := &slowSource{mailbox: "Work"}
 			b.source = source
 			leave := s.Watch(work)
 			synctest.Sleep(time.Second)

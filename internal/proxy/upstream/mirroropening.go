@@ -21,7 +21,7 @@ type firstListing struct {
 // openAndList is opening.run for a mailbox that needs a new mirror.
 func (s *Store) openAndList(ctx context.Context, sess *session, c *imapclient.Conn, o *opening) error {
 	o.again = isWritable(c, o.sel.Mailbox)
-	named := &box{Box: Box{Account: sess.id}, session: sess, name: o.sel.Mailbox, onlyName: true}
+	named := &box{Account: sess.id, session: sess, name: o.sel.Mailbox, onlyName: true}
 	f := newMirrorSyncer(named, s.cache)
 	c.Updates = func(u imapclient.Update) { f.update(u) }
 	defer func() { c.Updates = nil }()

@@ -20,7 +20,7 @@ import (
 // events of the nativeSource.
 func (s *scriptedServer) numbered() (*nativeSource, *recordingHost) {
 	h := &recordingHost{}
-	b := &box{Box: Box{ID: mailbox.ID{1}, Account: mailbox.AccountID{2}}, session: s.adaSession(), name: "INBOX", uidValidity: 7}
+	b := &box{ID: mailbox.ID{1}, Account: mailbox.AccountID{2}, session: s.adaSession(), name: "INBOX", uidValidity: 7}
 	n := newNative(h, b)
 	b.source = n
 	return n, h

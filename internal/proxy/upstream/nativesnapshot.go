@@ -33,14 +33,12 @@ func (n *nativeSource) snapshot(ctx context.Context, client *clientSelect) (*mai
 		return nil, err
 	}
 	return &mailstore.Snapshot{
-		Info: mailstore.Info{
-			ID:          n.box.ID,
-			Account:     n.box.Account,
-			Name:        toLocalName(n.box.name, n.box.session.delimiter),
-			UIDValidity: s.UIDValidity,
-			ModSeq:      s.HighestModSeq,
-			Counts:      counts(s, nil),
-		},
+		ID:          n.box.ID,
+		Account:     n.box.Account,
+		Name:        toLocalName(n.box.name, n.box.session.delimiter),
+		UIDValidity: s.UIDValidity,
+		ModSeq:      s.HighestModSeq,
+		Counts:      counts(s, nil),
 		Line:        n.box.Line,
 		UIDs:        uids,
 		Keywords:    keywords(s.Flags),

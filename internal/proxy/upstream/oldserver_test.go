@@ -244,8 +244,8 @@ func setOfText(text string) (set imap.UIDSet) {
 // newInboxSyncer returns a syncer for the INBOX of d's server.
 func newInboxSyncer(d *imapclient.Dialer, uidValidity uint32, c *cache) *mirrorSyncer {
 	account := &session{
-		Session: connpool.Session{Credential: new(connpool.Credential)},
-		server:  &server{o: ServerOptions{Options: connpool.Options{Dialer: d}}},
+		Credential: new(connpool.Credential),
+		server:     &server{o: ServerOptions{Options: connpool.Options{Dialer: d}}},
 	}
 	source := mirrorSource{store: &Store{cache: c}, box: &box{name: "INBOX", uidValidity: uidValidity, session: account}}
 	return source.newSyncer().(*mirrorSyncer)

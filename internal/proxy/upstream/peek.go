@@ -182,8 +182,8 @@ func (p *Peeker) completeStatus(ctx context.Context, st *imapclient.Status) (Pee
 			return PeekedStatus{}, err
 		}
 	}
-	status := PeekedStatus{NoUIDNext: d.UIDNext == 0}
-	status.Counts = mailbox.Counts{Messages: d.Messages, Unseen: d.Unseen, Size: d.Size, UIDNext: d.UIDNext}
+	status := PeekedStatus{NoUIDNext: d.UIDNext == 0,
+		Counts: mailbox.Counts{Messages: d.Messages, Unseen: d.Unseen, Size: d.Size, UIDNext: d.UIDNext}}
 	if status.NoUIDNext {
 		last, err := p.lastUID(ctx)
 		if err != nil {

@@ -64,12 +64,12 @@ func (s *Store) openSession(ctx context.Context, acc *userAccount, cr *connpool.
 		return nil
 	}
 	sess := &session{
-		Session:  connpool.Session{Credential: cr},
-		account:  acc,
-		id:       acc.id,
-		server:   acc.server,
-		noCounts: s.o.NoWebhooks,
-		boxes:    map[string]*box{},
+		Credential: cr,
+		account:    acc,
+		id:         acc.id,
+		server:     acc.server,
+		noCounts:   s.o.NoWebhooks,
+		boxes:      map[string]*box{},
 
 		hasListeners: s.o.HasListeners,
 	}

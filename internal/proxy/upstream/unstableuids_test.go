@@ -8,7 +8,6 @@ import (
 	"github.com/emersion/go-imap/v2"
 
 	"github.com/starling-mail/starling/internal/mailstore"
-	"github.com/starling-mail/starling/internal/proxy/connpool"
 	"github.com/starling-mail/starling/internal/proxy/imapclient"
 	"github.com/starling-mail/starling/mailbox"
 )
@@ -23,7 +22,7 @@ func TestWatchSelectsAtCourier(t *testing.T) {
 		{"Courier-IMAP ready.", true, "EXAMINE"},
 		{"Dovecot ready.", false, "EXAMINE"},
 	} {
-		login := RoutedLogin{Account: "ada", Login: connpool.Login{Auth: imapclient.PasswordLogin("ada", "secret")}}
+		login := RoutedLogin{Account: "ada", Auth: imapclient.PasswordLogin("ada", "secret")}
 		configure := func(o *ServerOptions) {
 			o.Relayed = test.relayed
 			login.Upstream = o.Name

@@ -145,11 +145,11 @@ func (s *scriptedServer) watch(f syncer) (*mailboxWatcher, *recordingHost) {
 func (s *scriptedServer) adaSession() *session {
 	if s.session == nil {
 		s.session = &session{
-			Session:   connpool.Session{Credential: s.user.CredentialOf(adaLogin)},
-			account:   &userAccount{Account: s.user},
-			server:    s.server,
-			delimiter: "/",
-			boxes:     map[string]*box{},
+			Credential: s.user.CredentialOf(adaLogin),
+			account:    &userAccount{Account: s.user},
+			server:     s.server,
+			delimiter:  "/",
+			boxes:      map[string]*box{},
 		}
 		if strings.Contains(s.caps, "IDLE") {
 			s.session.caps = imap.CapSet{imap.CapIdle: {}}
@@ -177,7 +177,7 @@ func (s *scriptedServer) startWatcher(h host, b *box, f syncer) *mailboxWatcher 
 // watchNamed starts a watcher of a mailbox with the syncer f.
 func (s *scriptedServer) watchNamed(name string, f syncer) (*mailboxWatcher, *recordingHost) {
 	n := &recordingHost{}
-	b := &box{Box: Box{ID: mailbox.ID{1}, Account: mailbox.AccountID{2}}, session: s.adaSession(), name: name, uidValidity: 7}
+	b := &box{ID: mailbox.ID{1}, Account: mailbox.AccountID{2}, session: s.adaSession(), name: name, uidValidity: 7}
 	w := s.startWatcher(n, b, f)
 	s.t.Cleanup(func() {
 		w.stop()

@@ -323,7 +323,7 @@ func TestFailedResyncKeepsItsCallers(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		testwait.LimitBubble(t)
 		s := newScriptedServer(t, nil)
-		f := &failingSyncer{countingSyncer: countingSyncer{server: 100}}
+		f := &failingSyncer{server: 100}
 		w, _ := s.watch(f)
 		synctest.Sleep(time.Second)
 		f.change()

@@ -44,7 +44,7 @@ func (a *accountWatcher) states() []ExplainedWatch {
 		if hasWatcher[name] || !a.interested(name) {
 			continue
 		}
-		state := ExplainedWatch{WatchState: WatchState{Mailbox: name, Method: WatchNotify, Reported: known.reported}}
+		state := ExplainedWatch{Mailbox: name, Method: WatchNotify, Reported: known.reported}
 		if !a.notifyCovers(name, false) {
 			state.Method, state.Reason = WatchPoll, "it is watched for new mail only, without a client"
 			state.Interval, state.MaxInterval = a.interval, a.o.Current().PollMax
@@ -56,7 +56,7 @@ func (a *accountWatcher) states() []ExplainedWatch {
 
 // stateOf returns the state of a watcher. mu is held.
 func (a *accountWatcher) stateOf(m *member) ExplainedWatch {
-	state := ExplainedWatch{WatchState: WatchState{Mailbox: m.name, Method: WatchPoll, Failing: m.failing.Load(), Reported: m.reported}}
+	state := ExplainedWatch{Mailbox: m.name, Method: WatchPoll, Failing: m.failing.Load(), Reported: m.reported}
 	connected := !a.polls(m)
 	switch {
 	case state.Failing && (m.obstacle == scheduler.Connecting || m.obstacle == scheduler.Unreachable):

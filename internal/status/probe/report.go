@@ -143,7 +143,7 @@ func (c *collection) add(x Sample) {
 	i := slices.IndexFunc(c.list, func(s *series) bool { return s.From == x.From && s.To == x.To && s.Kind == x.Kind })
 	if i < 0 {
 		i = len(c.list)
-		c.list = append(c.list, &series{Figures: Figures{From: x.From, To: x.To, Kind: x.Kind}})
+		c.list = append(c.list, &series{From: x.From, To: x.To, Kind: x.Kind})
 	}
 	c.list[i].add(x)
 }

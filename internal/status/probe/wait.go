@@ -31,7 +31,7 @@ func (c *conn) wait() (*waiting, error) {
 		}()
 		return w, nil
 	}
-	h := &idling{Response: idle.Response{RepliesCh: make(chan []byte, 1), Stop: w.stop}, began: make(chan struct{})}
+	h := &idling{RepliesCh: make(chan []byte, 1), Stop: w.stop, began: make(chan struct{})}
 	go func() {
 		defer close(w.done)
 		w.err = c.execute(new(idle.Command), h)

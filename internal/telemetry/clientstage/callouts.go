@@ -74,9 +74,13 @@ func (ev evaluator) refusedInCallouts(atLeast int) *tally {
 		if len(failed.Refused) < atLeast {
 			continue
 		}
-		s := failure{first: failed.At, last: failed.At, count: 1}
-		s.Outcome = Refused
-		s.Err = fmt.Errorf("recipients who have received mail before are refused in a test: %w", failed.Err)
+		s := failure{
+			first:   failed.At,
+			last:    failed.At,
+			count:   1,
+			Outcome: Refused,
+			Err:     fmt.Errorf("recipients who have received mail before are refused in a test: %w", failed.Err),
+		}
 		for _, name := range failed.Refused {
 			if !ev.ignores(name) {
 				refused.add(s, name)

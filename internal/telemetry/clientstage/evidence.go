@@ -242,9 +242,16 @@ func (ev evaluator) addPending(e *evidence) {
 		if p.Protocol != ev.protocol || p.Stage != ev.stage || waited < SlowAfter || ev.ignores(p.knownUser) {
 			continue
 		}
-		s := failure{operation: p.Operation, address: p.Address, slow: true, first: p.at, last: ev.now, count: 1}
-		s.Err = slowError{took: waited, pending: true}
-		s.hung = waited >= HangAfter
+		s := failure{
+			operation: p.Operation,
+			address:   p.Address,
+			slow:      true,
+			first:     p.at,
+			last:      ev.now,
+			count:     1,
+			Err:       slowError{took: waited, pending: true},
+			hung:      waited >= HangAfter,
+		}
 		if p.throttled {
 			s.Result = blameThrottle(s.Result)
 		}

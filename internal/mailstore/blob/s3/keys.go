@@ -40,7 +40,7 @@ func newClient(o Options, accessKey, secretKey, roleURL string) (client, error) 
 	if err != nil {
 		return client{}, fmt.Errorf("blob/s3: %w", err)
 	}
-	return client{Core: minio.Core{Client: inner}, accessKey: accessKey, secretKey: secretKey}, nil
+	return client{Client: inner, accessKey: accessKey, secretKey: secretKey}, nil
 }
 
 // request calls send with the client whose keys the object store accepts. send may be called twice.

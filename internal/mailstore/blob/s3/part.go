@@ -44,12 +44,12 @@ type partBuffers struct {
 func (b *partBuffers) get() *part {
 	if b.inMemory.Add(1) > MaxInMemory {
 		b.inMemory.Add(-1)
-		return &part{Spool: spool.Spool{Dir: b.dir}, limit: b.size}
+		return &part{Dir: b.dir, limit: b.size}
 	}
 	if p, ok := b.idle.Get().(*part); ok {
 		return p
 	}
-	return &part{Spool: spool.Spool{Memory: b.size}, limit: b.size}
+	return &part{Memory: b.size, limit: b.size}
 }
 
 func (b *partBuffers) release(p *part) {

@@ -42,7 +42,7 @@ func newRole(o Options, url string) *role {
 	client := httpclient.New(httpclient.Options{})
 	client.Transport = timed{o.Transport, o.Timeout}
 	return &role{
-		IAM:      credentials.IAM{Endpoint: url, Client: client},
+		Endpoint: url, Client: client,
 		log:      o.Log,
 		refusals: rate.Sometimes{Interval: refusalPause},
 	}

@@ -50,7 +50,7 @@ func (a *Account) keepLoggedIn(cr *credential) {
 	if cr.clients == 0 || cr.has(a.current) || cr.has((*conn).isDialing) {
 		return
 	}
-	keepAlive := &request{Request: Request{Kind: Watch}}
+	keepAlive := &request{Kind: Watch}
 	if a.dialObstacle(cr, keepAlive) == None {
 		a.startDial(cr, keepAlive)
 	}

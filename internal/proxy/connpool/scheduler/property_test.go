@@ -218,7 +218,7 @@ func (m *model) logIn(t *rapid.T) {
 	id := rapid.SampledFrom([]ID{1001, 1002, 1003}).Draw(t, "credential")
 	cr := m.credentials[id]
 	if cr == nil {
-		cr = &modelCredential{Traits: Traits{Secret: uint64(id), Expires: id == 1003, Repeatable: id == 1001}}
+		cr = &modelCredential{Secret: uint64(id), Expires: id == 1003, Repeatable: id == 1001}
 		m.credentials[id] = cr
 	}
 	cr.refused = false
