@@ -3,6 +3,7 @@ package admin
 import (
 	"context"
 	"slices"
+	"strings"
 
 	"github.com/starling-mail/starling/internal/auth"
 	"github.com/starling-mail/starling/mailbox"
@@ -24,6 +25,8 @@ func (c Settings) secret() (auth.Secret, error) {
 		return auth.Secret{}, invalid("give password or password_hash, not both")
 	case c.Password != nil && *c.Password == "":
 		return auth.Secret{}, invalid("the password is empty")
+	case c.Password != nil && strings.ContainsAny(*c.Password, "\x00\r\n"):
+		return auth.Secret{}, invalid("the password has a line break or a NUL, which mail programs cannot send")
 	case c.Password != nil:
 		return auth.Secret{Password: *c.Password}, nil
 	case c.PasswordHash == nil:

@@ -43,8 +43,11 @@ func (a *arguments) readAccountRequest(r *http.Request, op operation) error {
 		return err
 	}
 	text, err := readBody(r.Body, maxAccountBody)
-	if len(text) == 0 {
+	if err != nil {
 		return err
+	}
+	if len(text) == 0 && len(op.fields) == 0 {
+		return nil
 	}
 	var fields map[string]jsontext.Value
 	err = json.Unmarshal(text, &fields)
