@@ -34,6 +34,7 @@ func sections(imapd string, messages int) []section {
 	all := []section{
 		{"own-store", ownStore(imapd)},
 		{"cost", withAndWithoutTLS(proxyCost(imapd))},
+		{"site", withAndWithoutTLS(siteCost(imapd))},
 		{"people", people(imapd, realisticUsers)},
 		{"distance", withAndWithoutTLS(distance(imapd))},
 		{"relay", relayMode(imapd, relayUsers)},

@@ -13,6 +13,8 @@ var comparisonRows = []struct{ table, name, label string }{
 	{"cost", "paused_cpu_us", "CPU time for a command after a pause, µs"},
 	{"cost", "idle_cpu_ms", "CPU time for 2,000 idle clients, ms a second"},
 	{"cost", "idle_kib", "memory for an idle client, KiB"},
+	{"site", "webmail_cpu_ms", "CPU time of proxy and Dovecot for a click in webmail, ms"},
+	{"site", "poll_cpu_ms", "the same for a poll of 15 folders, ms"},
 	{"distance", "pipestore_ms", "100 pipelined flag changes, backend 40 ms away, ms"},
 	{"distance", "pipeappend_ms", "100 pipelined uploads of 4 KB there, ms"},
 }

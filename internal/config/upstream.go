@@ -157,7 +157,8 @@ type Upstream struct {
 	// longer, it gets a temporary error.
 	LoginWait time.Duration `toml:"login_wait" default:"10s" min:"0s" max:"10m"`
 	// How long Starling accepts a verified password without asking the backend, even after its last
-	// client has left. With `"0s"`, the backend verifies every login.
+	// client has left. With `"0s"`, the backend verifies every login. A longer time saves no login
+	// unless you raise `max_idle` too, because a client needs a connection that has logged in.
 	Trust time.Duration `toml:"trust" default:"1m" min:"0s" max:"1d" decides:"yes"`
 	// How long Starling waits before it retries a server that is down. The delay doubles with each
 	// attempt, but stays at this value while clients are trying to log in.
