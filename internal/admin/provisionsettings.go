@@ -180,7 +180,10 @@ func (p Provisioner) write(ctx context.Context, w mailbox.UserWrite, origin stri
 	guard := &scriptGuard{s: p.s}
 	claimed := make(origins)
 	claimed.add(origin, gained)
-	if err := guard.claim(ctx, claimed); err != nil { // the last check, before any rights are revoked
+	if err := guard.claim(ctx, claimed); err != nil {
+		return err
+	}
+	if err := p.s.setAsideUnlisted(ctx, gained); err != nil { // the last check, before any rights are revoked
 		return err
 	}
 	if err := p.s.revokeVacantRights(ctx, gained); err != nil {

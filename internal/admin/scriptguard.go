@@ -1,6 +1,7 @@
 package admin
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -83,9 +84,34 @@ func (g *scriptGuard) claim(ctx context.Context, claimed origins) error {
 
 func scriptsLeftError(left origins, where string) error {
 	const format = "the name %s may still have the Sieve scripts of its previous user, which the server cannot move: " +
-		`run "imapd user add" or "imapd user aliases" as root%s`
+		`add this or any other user with "imapd user add" as root%s, which frees all such names`
 	first := slices.Min(slices.Collect(maps.Keys(left)))
 	return &CodedError{CodeScriptsLeft, fmt.Sprintf(format, first, where)}
+}
+
+// setAsideUnlisted moves the scripts that this node sees under vacant names, although LeftScripts lacks
+// them. 0.17.0 leaves such scripts, and so does the restore of a backup. Commands keep them, because an
+// administrator may have copied them for users who are yet to be imported.
+func (s *Service) setAsideUnlisted(ctx context.Context, names []string) error {
+	dir := s.scriptDir()
+	if dir == nil {
+		return nil
+	}
+	for _, name := range names {
+		if !dir.Has(name) {
+			continue
+		}
+		_, err := s.Store.User(ctx, name)
+		if mailbox.KindOf(err) != mailbox.NonExistent { // if the name is taken, the write fails
+			return err
+		}
+		if err := dir.Remove(name, ""); err != nil {
+			unlisted := origins{name: "unknown"}
+			_, err := LeftScripts{Add: unlisted}.do(ctx, s) // for the next command of root
+			return cmp.Or(err, scriptsLeftError(unlisted, ""))
+		}
+	}
+	return nil
 }
 
 // claimRestored calls claim for a user who is about to be restored from a store under the given name. It

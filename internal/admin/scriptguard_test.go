@@ -181,6 +181,31 @@ func TestUnreachableScripts(t *testing.T) {
 	mustDo(t, s, RestoreUser{User: leaver})
 }
 
+// TestUnlistedScripts: a program's new user gets no scripts that the store does not know of. An import keeps them.
+func TestUnlistedScripts(t *testing.T) {
+	s := newService(t)
+	addScripts(t, s)
+	obstacle := filepath.Join(s.Scripts().Root, ".removed")
+	if err := os.WriteFile(obstacle, nil, 0o600); err != nil {
+		t.Fatal(err)
+	}
+	if _, err := (Provisioner{s: s}).Add(t.Context(), leaver, Settings{}); !hasCode(err, CodeScriptsLeft) {
+		t.Errorf("while they cannot be moved: got %v", err)
+	}
+
+	s = newService(t)
+	home := addScripts(t, s)
+	if _, err := (Provisioner{s: s}).Add(t.Context(), leaver, Settings{}); err != nil || exists(home) {
+		t.Errorf("got %v, scripts in place: %t", err, exists(home))
+	}
+
+	s = newService(t)
+	home = addScripts(t, s)
+	if err := importing(auth.ListedUser{Name: leaver})(t.Context(), s); err != nil || !exists(home) {
+		t.Errorf("after an import: got %v, scripts in place: %t", err, exists(home))
+	}
+}
+
 // TestNoScriptsNoReservation: without Sieve, the store keeps no list of former names.
 func TestNoScriptsNoReservation(t *testing.T) {
 	s := newService(t)

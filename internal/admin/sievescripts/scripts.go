@@ -47,6 +47,13 @@ func (s *Dir) paths(name string) (home, removed string) {
 	return filepath.Join(s.Root, domain, local), filepath.Join(s.Root, removedScripts, name)
 }
 
+// Has reports whether this process can see scripts or a link under a name.
+func (s *Dir) Has(name string) bool {
+	home, _ := s.paths(name)
+	found, _ := hasEntry(home)
+	return found
+}
+
 // Remove sets the scripts of a removed user aside, and deletes the links of the user's aliases. If the
 // name was an alias, it deletes its link.
 func (s *Dir) Remove(name, origin string) error {
