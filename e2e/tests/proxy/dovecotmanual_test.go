@@ -3,6 +3,7 @@
 package proxy
 
 import (
+	"errors"
 	"fmt"
 	"io"
 	"net"
@@ -41,6 +42,9 @@ func TestDovecotSnippets(t *testing.T) {
 		"push_notification":      testHintSnippet,
 		"event_exporter":         testExporterSnippet,
 		"/backup/alice":          testExportSnippet,
+	}
+	if series == "2.3" { // the text gives the names of 2.4
+		checks["service_count"] = testLongLivedSnippet
 	}
 	if len(snippets) != len(checks) {
 		t.Errorf("the manual has %d snippets for Dovecot %s, but there are %d checks", len(snippets), series, len(checks))
@@ -88,6 +92,23 @@ func testTrustSnippet(t *testing.T, snippet string) {
 	e2e.Within(t, e2e.Soon, "Dovecot lists a connection from "+address, func() bool {
 		who, err := f.Upstream.Doveadm(t.Context(), "", "-f", "tab", "who")
 		return err == nil && strings.Contains(who, address)
+	})
+}
+
+// testLongLivedSnippet: an imap process serves one user after the other.
+func testLongLivedSnippet(t *testing.T, snippet string) {
+	d := e2e.StartDovecot(t, dovecot.Config{Extra: snippet}, "ada", "bob")
+	served := make(map[string]bool) // by process ID
+	users := []string{"ada", "bob"}
+	e2e.Within(t, e2e.Soon, "a process has served two logins", func() bool {
+		slices.Reverse(users)
+		c := e2e.LoginAt(t, d.IMAP, users[0])
+		who, err := d.Doveadm(t.Context(), "", "-f", "tab", "who", "-1", users[0])
+		e2e.Must(t, errors.Join(err, c.Logout().Wait()))
+		process := regexp.MustCompile(`\timap\t\d+`).FindString(who)
+		isReused := process != "" && served[process]
+		served[process] = true
+		return isReused
 	})
 }
 
