@@ -168,7 +168,16 @@ func (r *restoreResult) describeElsewhere() string {
 		folders = append(folders, report.FoundIn...)
 	}
 	slices.Sort(folders)
-	return "Skipped: " + plural(messages, "message") + " that the account still has, in " + strings.Join(slices.Compact(folders), ", ") + "."
+	return "Skipped: " + plural(messages, "message") + " that the account still has, in " + firstFolders(slices.Compact(folders)) + "."
+}
+
+// firstFolders lists as many names as a sentence can hold.
+func firstFolders(names []string) string {
+	const most = 10
+	if len(names) <= most {
+		return strings.Join(names, ", ")
+	}
+	return strings.Join(names[:most], ", ") + " and " + plural(len(names)-most, "other folder")
 }
 
 // skippedFields returns the values of the field "skipped", which restores the messages that other

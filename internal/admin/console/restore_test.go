@@ -308,3 +308,10 @@ func TestSubfolderOfNewFolder(t *testing.T) {
 		t.Errorf("got %+v", rows)
 	}
 }
+
+func TestFirstFolders(t *testing.T) {
+	names := strings.Fields("a b c d e f g h i j k l")
+	if got, want := firstFolders(names), "a, b, c, d, e, f, g, h, i, j and 2 other folders"; got != want {
+		t.Errorf("got %q, want %q", got, want)
+	}
+}
