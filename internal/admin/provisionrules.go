@@ -103,6 +103,10 @@ func (p Provisioner) checkSpelling(ctx context.Context, name string) error {
 	if strings.ContainsAny(name, "/?*") || strings.HasPrefix(name, ".") { // Dovecot makes paths and patterns of names
 		return invalid(name + " is not possible: a name must not contain /, ? or *, nor begin with a dot")
 	}
+	const maxLocalPart, maxAddress = 64, 254 // RFC 5321 §4.5.3.1
+	if local, _, _ := strings.CutLast(name, "@"); len(local) > maxLocalPart || len(name) > maxAddress {
+		return invalid("a name can have 64 bytes before the @, and 254 in all")
+	}
 	return p.s.checkNewNames(ctx, name)
 }
 

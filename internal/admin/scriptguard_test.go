@@ -5,6 +5,7 @@ import (
 	"os"
 	"path/filepath"
 	"slices"
+	"strings"
 	"sync"
 	"testing"
 	"time"
@@ -203,6 +204,22 @@ func TestUnlistedScripts(t *testing.T) {
 	home = addScripts(t, s)
 	if err := importing(auth.ListedUser{Name: leaver})(t.Context(), s); err != nil || !exists(home) {
 		t.Errorf("after an import: got %v, scripts in place: %t", err, exists(home))
+	}
+}
+
+// TestImpossiblePaths: a name that can have no directory has no scripts, and holds up no other name.
+func TestImpossiblePaths(t *testing.T) {
+	s := newService(t)
+	addScripts(t, s)
+	if err := os.WriteFile(filepath.Join(s.Scripts().Root, "spam.sieve"), nil, 0o600); err != nil {
+		t.Fatal(err)
+	}
+	for _, name := range []string{strings.Repeat("x", 300) + "@example.org", "a@spam.sieve"} {
+		mustDo(t, s, NewUser{Name: name})
+		mustDo(t, s, RemoveUser{User: name})
+	}
+	if err := s.SetAsideScripts(t.Context(), s.Scripts()); err != nil {
+		t.Error(err)
 	}
 }
 

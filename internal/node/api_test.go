@@ -171,11 +171,11 @@ func TestAPIRoutes(t *testing.T) {
 		{"PUT /v1/users/{user}/server", "bob@pool.example", `{"to": "127.0.0.1:1"}`, ""},
 		{"GET /v1/users/{user}/server", "bob%40pool.example", "", "moved:pool/127.0.0.1:1"},
 		{"DELETE /v1/users/{user}/server", "bob@pool.example", "", ""},
-		{"POST /v1/servers/{server}/drain", "127.0.0.1:1", "", ""},
+		{"POST /v1/servers/{host}/drain", "127.0.0.1:1", "", ""},
 		{"GET /v1/servers", "", "", "state:draining"},
-		{"POST /v1/servers/{server}/down", "pool%2F127.0.0.1:1", "", ""},
+		{"POST /v1/servers/{host}/down", "pool%2F127.0.0.1:1", "", ""},
 		{"GET /v1/servers", "", "", "state:down"},
-		{"POST /v1/servers/{server}/up", "127.0.0.1:1", "{}", ""},
+		{"POST /v1/servers/{host}/up", "127.0.0.1:1", "{}", ""},
 		{"GET /v1/status", "", "", "backends:[map"},
 		{"GET /v1/users/{user}/connections", "eve", "", "connections:[]"},
 		{"DELETE /v1/users/{user}/connections", "eve", "", "connections:0"},
@@ -184,7 +184,7 @@ func TestAPIRoutes(t *testing.T) {
 		{"DELETE /v1/users/{user}/lockouts", "ada", "", "nodes:1"},
 		{"DELETE /v1/users/{user}/connections", "ada", "", "connections:1"},
 	} {
-		request := strings.NewReplacer("{user}", step.name, "{server}", step.name).Replace(step.route) + " " + step.body
+		request := strings.NewReplacer("{user}", step.name, "{host}", step.name).Replace(step.route) + " " + step.body
 		s.call("", request, http.StatusUnauthorized)
 		s.call(writingToken+"x", request, http.StatusUnauthorized)
 		if strings.HasPrefix(request, "GET") {

@@ -89,6 +89,7 @@ func TestAPIAccountRefusals(t *testing.T) {
 			`DELETE ANN {"name": "ada"}`, `PATCH ANN {"name": "bob"}`, `PATCH ANN {"admin": true}`, `PATCH ANN {"Disabled": true}`,
 			`PATCH ANN {"aliases": null}`, `PATCH ANN {"aliases": [null]}`, `PATCH ANN {"disabled": true, "disabled": false}`,
 			`PATCH ANN null`, `PATCH ANN []`, `PATCH ANN {"password": 424242}`, `PATCH ANN {"password": "424242`, `PATCH ANN {"password": ""}`,
+			`POST /v1/users {"name": "` + strings.Repeat("x", 65) + `"}`,
 			`PATCH ANN`, `PATCH ANN {"password": "424242\n"}`,
 			`PATCH ANN {"password_hash": "424242"}`, `PATCH ANN {"password_hash": "{PLAIN}424242"}`, `PATCH ANN {"password_hash": "!"}`,
 			`PATCH ANN {"password_hash": "$6$rounds=999999999$424242$` + strings.Repeat("A", 86) + `"}`,

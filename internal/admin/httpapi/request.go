@@ -51,7 +51,7 @@ const maxBody = 4 << 10
 
 // readArguments returns the names in the path even after an error, for the log.
 func readArguments(r *http.Request, op operation) (arguments, error) {
-	args := arguments{user: r.PathValue("user"), server: r.PathValue("server"), appPassword: r.PathValue("name")}
+	args := arguments{user: r.PathValue("user"), server: r.PathValue("host"), appPassword: r.PathValue("name")}
 	if r.URL.RawQuery != "" && op.query == nil {
 		return args, badRequest("query parameters are not allowed")
 	}

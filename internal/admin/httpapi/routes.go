@@ -24,11 +24,11 @@ type runFunc func(context.Context, *admin.Service, arguments) (answer any, err e
 // routes has the operations by path and method. The user is always in the path, where it cannot be
 // empty: for package admin, no user means all users.
 var routes = map[string]map[string]operation{
-	"/v1/status":                 {http.MethodGet: {command: "status", run: getStatus}},
-	"/v1/servers":                {http.MethodGet: {command: "upstream list", run: listServers}},
-	"/v1/servers/{server}/drain": {http.MethodPost: {command: "upstream drain", run: setState("draining")}},
-	"/v1/servers/{server}/down":  {http.MethodPost: {command: "upstream down", run: setState("down")}},
-	"/v1/servers/{server}/up":    {http.MethodPost: {command: "upstream up", run: setState("up")}},
+	"/v1/status":               {http.MethodGet: {command: "status", run: getStatus}},
+	"/v1/servers":              {http.MethodGet: {command: "upstream list", run: listServers}},
+	"/v1/servers/{host}/drain": {http.MethodPost: {command: "upstream drain", run: setState("draining")}},
+	"/v1/servers/{host}/down":  {http.MethodPost: {command: "upstream down", run: setState("down")}},
+	"/v1/servers/{host}/up":    {http.MethodPost: {command: "upstream up", run: setState("up")}},
 	"/v1/users": {
 		http.MethodGet:  {command: "user list", run: listAccounts, accounts: true, query: []string{"domain", "after", "limit"}},
 		http.MethodPost: {command: "user add", run: addAccount, accounts: true, fields: append([]string{"name"}, settings...)},

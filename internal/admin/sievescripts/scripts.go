@@ -13,6 +13,7 @@ import (
 	"path/filepath"
 	"slices"
 	"strings"
+	"syscall"
 	"time"
 
 	"github.com/starling-mail/starling/internal/auth"
@@ -265,7 +266,8 @@ func (s *Dir) linksTo(home string) (links []string) {
 
 func hasEntry(path string) (bool, error) {
 	_, err := os.Lstat(path)
-	if errors.Is(err, fs.ErrNotExist) {
+	isImpossible := errors.Is(err, syscall.ENAMETOOLONG) || errors.Is(err, syscall.ENOTDIR)
+	if isImpossible || errors.Is(err, fs.ErrNotExist) {
 		return false, nil
 	}
 	return err == nil, err
