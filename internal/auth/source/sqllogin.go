@@ -15,8 +15,8 @@ import (
 	"github.com/jackc/pgx/v5/pgconn"
 	"github.com/jackc/pgx/v5/stdlib"
 
-	"github.com/starling-mail/starling/internal/base/pgdsn"
 	"github.com/starling-mail/starling/internal/base/secret"
+	"github.com/starling-mail/starling/internal/format/pgdsn"
 )
 
 // A sqlLogin is the way into a database server: a DSN, and the CAs that its files had when it was

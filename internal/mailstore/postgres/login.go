@@ -12,8 +12,8 @@ import (
 	"github.com/jackc/pgx/v5"
 	"github.com/jackc/pgx/v5/pgconn"
 
-	"github.com/starling-mail/starling/internal/base/pgdsn"
 	"github.com/starling-mail/starling/internal/base/secret"
+	"github.com/starling-mail/starling/internal/format/pgdsn"
 )
 
 // A Login has the user, the password and the CAs for new connections. It can change while a store

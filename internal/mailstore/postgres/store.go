@@ -30,7 +30,7 @@ import (
 	"github.com/jackc/pgx/v5/pgxpool"
 
 	"github.com/starling-mail/starling/internal/base/pause"
-	"github.com/starling-mail/starling/internal/base/pgdsn"
+	"github.com/starling-mail/starling/internal/format/pgdsn"
 	"github.com/starling-mail/starling/internal/mailstore"
 	"github.com/starling-mail/starling/internal/mailstore/blob"
 	"github.com/starling-mail/starling/internal/mailstore/cleanup"
