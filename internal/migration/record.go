@@ -62,7 +62,10 @@ func (r *run) lockUser() (*filelock.File, error) {
 func (r *run) writeRecord(source, target inventory) error {
 	rec := record{
 		Mailboxes:   map[string]position{},
-		SwitchFile:  migrationplan.SwitchFile{User: r.plan.User, Written: time.Now().UTC(), Source: r.plan.Source, Target: r.plan.Target.Name},
+		User:        r.plan.User,
+		Written:     time.Now().UTC(),
+		Source:      r.plan.Source,
+		Target:      r.plan.Target.Name,
 		TargetInbox: target.inboxValidity(),
 	}
 	for _, b := range source.boxes {
