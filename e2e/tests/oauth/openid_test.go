@@ -60,7 +60,7 @@ func startProvider(t *testing.T) *provider {
 	}
 	addr := "127.0.0.1:" + e2e.Port(everywhere)
 	users := e2e.WriteFile(t, dir, "users.json", fmt.Sprintf(`{"1": {"ID": "1", "Username": "ada", "Password": "lovelace", "Email": %q, "EmailVerified": true}}`, e2e.User))
-	p := &provider{t: t, issuer: "http://localhost:" + e2e.Port(addr) + "/"}
+	p := &provider{t: t, issuer: "http://" + addr + "/"}
 	p.Process, err = testhost.Start(t.Context(), []testhost.Endpoint{{Network: "tcp", Addr: addr}},
 		"env", "PORT="+e2e.Port(addr), "USERS_FILE="+users, "REDIRECT_URI="+redirect, filepath.Join(dir, "server"))
 	if err != nil {
