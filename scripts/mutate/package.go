@@ -29,6 +29,7 @@ type goPackage struct {
 	DepOnly    bool   // no argument names it
 
 	instrumented map[string][]byte // by file name
+	switches     int               // in these files: one for each mutant, also if -since leaves it out
 	mutants      []mutant
 }
 
@@ -126,6 +127,7 @@ func (p *goPackage) findMutants(fset *token.FileSet, imports types.Importer, nam
 			p.instrumented[file] = f.instrument(file, sources[i], trees[i])
 		}
 	}
+	p.switches = len(f.mutants)
 	p.mutants = f.mutants
 	return nil
 }
@@ -134,7 +136,7 @@ func (p *goPackage) findMutants(fset *token.FileSet, imports types.Importer, nam
 // the program. The go command writes no program for a package without tests.
 func (p *goPackage) compile(ctx context.Context, dir string) (string, error) {
 	files := maps.Clone(p.instrumented)
-	files["mutate_switch.go"] = fmt.Appendf(nil, switchSource, p.Name, len(p.mutants))
+	files["mutate_switch.go"] = fmt.Appendf(nil, switchSource, p.Name, p.switches)
 	overlay, err := p.writeOverlay(dir, files)
 	if err != nil {
 		return "", err
