@@ -103,13 +103,13 @@ func (a *Authenticator) useAppPassword(ctx context.Context, r request, u mailbox
 	}
 	switch {
 	case len(p.Protocols) > 0 && !slices.Contains(p.Protocols, protocol):
-		return a.refuse(ctx, r.Password, "app-password-protocol")
+		return a.refuseAfterDummyHash(ctx, r.Password, "app-password-protocol")
 	case protocol == ProtocolIMAPRead && a.mayBeFilterServer(r):
-		return a.refuse(ctx, r.Password, "app-password-loopback")
+		return a.refuseAfterDummyHash(ctx, r.Password, "app-password-loopback")
 	case !permits(p.From, r.remote):
-		return a.refuse(ctx, r.Password, "app-password-address")
+		return a.refuseAfterDummyHash(ctx, r.Password, "app-password-address")
 	case !permits(u.From, r.remote):
-		return a.refuse(ctx, r.Password, "address")
+		return a.refuseAfterDummyHash(ctx, r.Password, "address")
 	case !u.MayLogIn():
 		return ErrDisabled
 	}

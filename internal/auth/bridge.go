@@ -124,7 +124,7 @@ func (a *Authenticator) verifyBridged(ctx context.Context, r request, bridge Bri
 	case bridge == MasterAllow:
 		return askBackend(ctx, r)
 	case !resemblesAppPassword(r.Password):
-		err := a.refuse(ctx, r.Password, reasonNoAppPassword)
+		err := a.refuseAfterDummyHash(ctx, r.Password, reasonNoAppPassword)
 		return Login{}, bridge.refusal(err, "ALERT", noAppPassword)
 	}
 
@@ -140,9 +140,9 @@ func (a *Authenticator) verifyBridged(ctx context.Context, r request, bridge Bri
 	case bridge == MasterAllow:
 		return askBackend(ctx, r)
 	case known:
-		err = a.refuse(ctx, r.Password, "wrong-password")
+		err = a.refuseAfterDummyHash(ctx, r.Password, "wrong-password")
 	default:
-		err = a.refuse(ctx, r.Password, "unknown-user")
+		err = a.refuseAfterDummyHash(ctx, r.Password, "unknown-user")
 	}
 	if err != nil {
 		return Login{}, bridge.refusal(err, "AUTHENTICATIONFAILED", wrongAppPassword)

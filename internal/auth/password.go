@@ -71,7 +71,7 @@ func (a *Authenticator) isCurrent(ctx context.Context, cached Login) (bool, erro
 // A right password enters the cache, unless that has a later generation by then.
 func (a *Authenticator) verifyUncached(ctx context.Context, r request, generation uint64) (_ Login, err error) {
 	if r.name == "" {
-		return Login{}, a.refuse(ctx, r.Password, "bad-name")
+		return Login{}, a.refuseAfterDummyHash(ctx, r.Password, "bad-name")
 	}
 	if a.o.Sources != nil {
 		defer a.alignRefusal(ctx, time.Now(), &err)
@@ -96,7 +96,7 @@ func (a *Authenticator) verifyUncached(ctx context.Context, r request, generatio
 		return l, nil
 	}
 	if unknown {
-		return Login{}, a.refuse(ctx, r.Password, "unknown-user")
+		return Login{}, a.refuseAfterDummyHash(ctx, r.Password, "unknown-user")
 	}
 	l, err := a.verifyStored(ctx, u, r.Password)
 	if err != nil {
@@ -110,9 +110,9 @@ func (a *Authenticator) verifyUncached(ctx context.Context, r request, generatio
 func (a *Authenticator) verifyStored(ctx context.Context, u mailbox.User, password string) (Login, error) {
 	switch {
 	case u.DefersToSources() || password == "" || len(password) > MaxPasswordLen:
-		return Login{}, a.refuse(ctx, password, "no-password")
+		return Login{}, a.refuseAfterDummyHash(ctx, password, "no-password")
 	case u.Locked():
-		return Login{}, a.refuse(ctx, password, "locked")
+		return Login{}, a.refuseAfterDummyHash(ctx, password, "locked")
 	}
 	renew := a.o.Renew != nil && a.o.Hasher.Outdated(u.Password)
 	rememberFor := u.Name
@@ -165,8 +165,9 @@ func (a *Authenticator) renewHash(ctx context.Context, u mailbox.User, password 
 	return stored.Password
 }
 
-// refuse returns wrongCredentials after the time that the check of a wrong password takes.
-func (a *Authenticator) refuse(ctx context.Context, password, reason string) error {
+// refuseAfterDummyHash returns wrongCredentials after the time that the check of a wrong password
+// takes, so that the duration does not reveal the reason.
+func (a *Authenticator) refuseAfterDummyHash(ctx context.Context, password, reason string) error {
 	password = password[:min(len(password), MaxPasswordLen)]
 	err := a.o.Hasher.spend(ctx, password)
 	if err == nil {

@@ -7,20 +7,21 @@ import (
 	"github.com/starling-mail/starling/mailbox"
 )
 
-// A refusalError is the error of a refused login, with the facts that only the log may show.
-type refusalError struct {
+// A reasonError is the error of a refused login, with the facts that only the log may show. A
+// text for the client is in a RefusedError.
+type reasonError struct {
 	err    error
 	reason string // one word of docs/reference/logs.md, if err is or wraps ErrCredentials
 	user   string // the owner of a token, since the client need not send a name
 }
 
-func (e refusalError) Error() string { return e.err.Error() }
+func (e reasonError) Error() string { return e.err.Error() }
 
-func (e refusalError) Unwrap() error { return e.err }
+func (e reasonError) Unwrap() error { return e.err }
 
 // wrongCredentials returns ErrCredentials with a reason for the log.
 func wrongCredentials(reason string) error {
-	return refusalError{err: ErrCredentials, reason: reason}
+	return reasonError{err: ErrCredentials, reason: reason}
 }
 
 // withReason adds a reason for the log to an error that is or wraps ErrCredentials. It returns other
@@ -29,7 +30,7 @@ func withReason(reason string, err error) error {
 	if !errors.Is(err, ErrCredentials) {
 		return err
 	}
-	return refusalError{err: err, reason: reason}
+	return reasonError{err: err, reason: reason}
 }
 
 // isWrong reports whether the error of a login may be a sign of guessing.
@@ -42,8 +43,8 @@ func isWrong(err error) bool {
 
 // reportRefusal counts and logs a login whose check has returned the error err.
 func (a *Authenticator) reportRefusal(r request, err error) {
-	refusal, _ := errors.AsType[refusalError](err)
-	name := cmp.Or(r.name, refusal.user)
+	details, _ := errors.AsType[reasonError](err)
+	name := cmp.Or(r.name, details.user)
 	token, isToken := errors.AsType[*TokenError](err)
 	notAllowed := func(reason, user, message string) {
 		a.counters.disabled.Add(1)
@@ -53,10 +54,10 @@ func (a *Authenticator) reportRefusal(r request, err error) {
 	switch {
 	case isWrong(err):
 		a.counters.failed.Add(1)
-		a.refused.add(r.Credentials, r.remote, refusal.reason, err)
+		a.refused.add(r.Credentials, r.remote, details.reason, err)
 		// The filter for fail2ban in the manual relies on the order of the fields: the address must
 		// come before any text from the client.
-		line := a.o.Log.Warn().Str("remote", r.remote.String()).Str("reason", refusal.reason).Str("user", shorten(r.User))
+		line := a.o.Log.Warn().Str("remote", r.remote.String()).Str("reason", details.reason).Str("user", shorten(r.User))
 		if isToken && token.Found != "" {
 			line = line.Str("found", token.Found)
 		}

@@ -73,7 +73,7 @@ type SourceStats struct {
 func (a *Authenticator) askSources(ctx context.Context, r request, name string) (SourceUser, error) {
 	password := r.Password
 	if password == "" || len(password) > MaxPasswordLen {
-		return SourceUser{}, a.refuse(ctx, password, "no-password")
+		return SourceUser{}, a.refuseAfterDummyHash(ctx, password, "no-password")
 	}
 	u, err := a.o.Sources.For(r.Credentials).Verify(ctx, r.remote, name, password)
 	refused, hasText := errors.AsType[*RefusedError](err)
@@ -81,11 +81,11 @@ func (a *Authenticator) askSources(ctx context.Context, r request, name string) 
 	case hasText:
 		return SourceUser{}, withReason("wrong-password", refused)
 	case mailbox.KindOf(err) == mailbox.NonExistent:
-		return SourceUser{}, a.refuse(ctx, password, "unknown-user")
+		return SourceUser{}, a.refuseAfterDummyHash(ctx, password, "unknown-user")
 	case errors.Is(err, ErrAddress):
-		return SourceUser{}, a.refuse(ctx, password, "address")
+		return SourceUser{}, a.refuseAfterDummyHash(ctx, password, "address")
 	case errors.Is(err, ErrCredentials):
-		return SourceUser{}, a.refuse(ctx, password, "wrong-password")
+		return SourceUser{}, a.refuseAfterDummyHash(ctx, password, "wrong-password")
 	case err == nil && u.Disabled:
 		return SourceUser{}, ErrDisabled
 	}

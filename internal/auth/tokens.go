@@ -46,7 +46,7 @@ func (e *TokenError) Unwrap() error { return ErrCredentials }
 // verifyToken checks the token of a user in the local store.
 func (a *Authenticator) verifyToken(ctx context.Context, r request) (Login, error) {
 	if a.o.Tokens == nil {
-		return Login{}, a.refuse(ctx, "", "no-tokens")
+		return Login{}, a.refuseAfterDummyHash(ctx, "", "no-tokens")
 	}
 	token, err := a.o.Tokens.Verify(ctx, r.Token)
 	if refused, ok := errors.AsType[*TokenError](err); ok {
@@ -80,7 +80,7 @@ func (a *Authenticator) findVerified(ctx context.Context, r request, name string
 	case err != nil:
 		return mailbox.User{}, err
 	case !u.MayLogIn():
-		return u, refusalError{err: ErrDisabled, user: u.Name}
+		return u, reasonError{err: ErrDisabled, user: u.Name}
 	case !permits(u.From, r.remote):
 		return mailbox.User{}, withReason("address", ErrAddress)
 	}

@@ -139,7 +139,7 @@ func (a *Authenticator) verifyCredentials(ctx context.Context, r request) (Login
 	}
 	l, err := a.verifyLocalUser(ctx, r)
 	if err == nil && a.hasOAuthBridge(l.Name) { // reached by an alias or a token, but the mail is not here
-		return Login{}, a.refuse(ctx, r.Password, reasonNoAppPassword)
+		return Login{}, a.refuseAfterDummyHash(ctx, r.Password, reasonNoAppPassword)
 	}
 	return l, err
 }
