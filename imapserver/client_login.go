@@ -113,7 +113,7 @@ func (c *client) asActor(ctx context.Context) context.Context {
 }
 
 // passwordInStore reports whether the store decides on the client's login. This is so for local
-// users and for bridged ones.
+// users, even if a source or a token has verified them, and for bridged ones.
 func (c *client) passwordInStore() bool { return c.stored != nil }
 
 // bridged reports whether the client has logged in to a backend with an app password.

@@ -128,8 +128,8 @@ func (a *Authenticator) Mechanisms() []string {
 	return list
 }
 
-// isUpstream reports whether a backend verifies the logins of the user with this name. The cache
-// does not store such logins.
+// isUpstream reports whether the user with this name belongs to a backend. That includes bridged
+// users, whose app passwords this node verifies. The cache does not store the logins of either.
 func (a *Authenticator) isUpstream(name string) bool {
 	return a.o.Upstreams != nil && name != "" && a.o.Upstreams.Serves(name)
 }

@@ -75,8 +75,9 @@ type Upstreams interface {
 
 	// Verify lets the user's backend check the credentials of a client with the address remote.
 	// name and c.Identity are normalised. After each successful login, the caller of Authenticate must
-	// call EndLogin of the store when the client disconnects (mailstore.Logins). Until then, the
-	// implementation may keep the credentials in memory. It must not store them anywhere else.
+	// call EndLogin of the store when the client disconnects (mailstore.Logins), or in relay mode only
+	// Release of the Credential. Until then, the implementation may keep the credentials in memory. It
+	// must not store them anywhere else.
 	//
 	// The error is ErrCredentials, ErrDisabled or ErrExpired. It is of kind NoPerm if the user may
 	// not act for c.Identity, and of kind Unavailable, Limit or InUse if the credentials were not

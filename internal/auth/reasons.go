@@ -41,7 +41,8 @@ func isWrong(err error) bool {
 	return errors.Is(err, ErrCredentials)
 }
 
-// reportRefusal counts and logs a login whose check has returned the error err.
+// reportRefusal counts a login whose check has returned the error err, and adds it to Refusals. It
+// logs only refused credentials and users, and leaves other errors to the caller of Authenticate.
 func (a *Authenticator) reportRefusal(r request, err error) {
 	details, _ := errors.AsType[reasonError](err)
 	name := cmp.Or(r.name, details.user)
