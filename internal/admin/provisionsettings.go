@@ -186,8 +186,10 @@ func (p Provisioner) write(ctx context.Context, w mailbox.UserWrite, origin stri
 	if err := p.s.setAsideUnlisted(ctx, gained); err != nil { // the last check, before any rights are revoked
 		return err
 	}
-	if err := p.s.revokeVacantRights(ctx, gained); err != nil {
-		return err
+	for _, name := range gained {
+		if err := p.s.revokeVacantRights(ctx, name); err != nil {
+			return err
+		}
 	}
 	if err := ctx.Err(); err != nil {
 		return err

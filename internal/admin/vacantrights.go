@@ -58,20 +58,17 @@ func (ListVacantRights) do(ctx context.Context, s *Service) ([]VacantRights, err
 	return list, nil
 }
 
-// revokeVacantRights takes away the rights that were given to these names, unless a user has the name.
-func (s *Service) revokeVacantRights(ctx context.Context, names []string) error {
-	if len(names) == 0 {
+// revokeVacantRights takes away the rights that were given to a name, unless a user has the name.
+func (s *Service) revokeVacantRights(ctx context.Context, name string) error {
+	if mailbox.IsGroup(name) {
 		return nil
 	}
-	acl, err := s.Store.ACL(ctx) // first, so that it has no rights of a user who gets the name meanwhile
+	grants, err := s.Store.GrantsTo(ctx, name) // first, so that it has no rights of a user who gets the name meanwhile
 	if err != nil {
 		return err
 	}
-	for _, g := range acl.Grants {
-		if !slices.Contains(names, g.To.Group) || mailbox.IsGroup(g.To.Group) {
-			continue
-		}
-		_, err := s.Store.User(ctx, g.To.Group)
+	for _, g := range grants {
+		_, err := s.Store.User(ctx, name)
 		if mailbox.KindOf(err) == mailbox.NonExistent {
 			err = s.Store.ChangeRights(ctx, mailbox.RightsChange{Mailbox: g.Mailbox, Owner: g.Owner, To: g.To, Remove: g.Rights})
 		}

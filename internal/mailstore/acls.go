@@ -21,6 +21,10 @@ type ACLs interface {
 	// GrantsOn returns the part of ACL with the rights on one mailbox.
 	GrantsOn(ctx context.Context, box mailbox.ID) ([]mailbox.Grant, error)
 
+	// GrantsTo returns the part of ACL with the rights that were given to a group or a name, and not to an
+	// account. The time does not depend on the rights of accounts.
+	GrantsTo(ctx context.Context, group string) ([]mailbox.Grant, error)
+
 	// RightsOf returns the part of ACL that may give one user rights on some mailboxes: the groups of
 	// the user, and the grants on these mailboxes to the user's account and to any group or name.
 	RightsOf(ctx context.Context, user mailbox.AccountID, boxes []mailbox.ID) (mailbox.ACL, error)

@@ -63,6 +63,12 @@ func (s *Store) GrantsOn(ctx context.Context, box mailbox.ID) ([]mailbox.Grant, 
 	return slices.DeleteFunc(acl.Grants, func(g mailbox.Grant) bool { return g.Mailbox != box }), err
 }
 
+// GrantsTo implements mailstore.ACLs.
+func (s *Store) GrantsTo(ctx context.Context, group string) ([]mailbox.Grant, error) {
+	acl, err := s.ACL(ctx)
+	return slices.DeleteFunc(acl.Grants, func(g mailbox.Grant) bool { return g.To != mailbox.Grantee{Group: group} }), err
+}
+
 // RightsOf implements mailstore.ACLs.
 func (s *Store) RightsOf(ctx context.Context, user mailbox.AccountID, boxes []mailbox.ID) (mailbox.ACL, error) {
 	acl, err := s.ACL(ctx)

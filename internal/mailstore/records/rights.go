@@ -37,6 +37,14 @@ func (s *Store) GrantsOn(ctx context.Context, box mailbox.ID) ([]mailbox.Grant, 
 	return acl.Grants, err
 }
 
+// GrantsTo implements mailstore.ACLs.
+func (s *Store) GrantsTo(ctx context.Context, group string) ([]mailbox.Grant, error) {
+	var acl mailbox.ACL
+	var noAccount mailbox.AccountID // the column member has an index
+	err := s.db.Read(ctx, "read rights", s.grants(&acl, ` WHERE g.member = $1 AND g.user_group = $2`, noAccount[:], group))
+	return acl.Grants, err
+}
+
 // mailboxesAtOnce is the number of mailboxes in a statement of RightsOf that has more than one.
 const mailboxesAtOnce = 64
 

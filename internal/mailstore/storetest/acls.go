@@ -61,6 +61,12 @@ func (f *fixture) rights() (list []string) {
 		f.must(err)
 		want := slices.DeleteFunc(slices.Clone(acl.Grants), func(other mailbox.Grant) bool { return other.Mailbox != g.Mailbox })
 		f.equal("the rights on a mailbox", text(mailbox.ACL{Grants: on}), text(mailbox.ACL{Grants: want}))
+		if g.To.Group != "" {
+			to, err := f.store.GrantsTo(f.ctx, g.To.Group)
+			f.must(err)
+			want := slices.DeleteFunc(slices.Clone(acl.Grants), func(other mailbox.Grant) bool { return other.To != g.To })
+			f.equal("the rights of a group", text(mailbox.ACL{Grants: to}), text(mailbox.ACL{Grants: want}))
+		}
 		list = append(list, fmt.Sprintf("%s:%s=%s", g.OwnerName, g.ToName, g.Rights))
 	}
 	for _, m := range acl.Members {
