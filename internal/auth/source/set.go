@@ -219,7 +219,7 @@ func (s *Set) Recipient(ctx context.Context, name string) (mailbox.User, error) 
 		return u, cmp.Or(storeErr, err)
 	}
 	notInStore := err
-	known, _, err := s.find(ctx, Login{User: name, Delivery: true}, nil)
+	known, err := s.findRecipient(ctx, name)
 	if errors.Is(err, auth.ErrDisabled) {
 		return mailbox.User{}, disabled
 	}
@@ -230,6 +230,23 @@ func (s *Set) Recipient(ctx context.Context, name string) (mailbox.User, error) 
 		return mailbox.User{}, err
 	}
 	return s.account(ctx, known)
+}
+
+// findRecipient returns the account's name for a recipient. A missing account needs a new answer of the
+// source: a remembered one would bring back a user who has just been removed.
+func (s *Set) findRecipient(ctx context.Context, name string) (string, error) {
+	l := Login{User: name, Delivery: true}
+	known, _, err := s.find(ctx, l, nil)
+	if err != nil {
+		return "", err
+	}
+	_, err = s.o.Accounts.User(ctx, known)
+	if mailbox.KindOf(err) != mailbox.NonExistent {
+		return known, err
+	}
+	s.Forget(name)
+	known, _, err = s.find(ctx, l, nil)
+	return known, err
 }
 
 // deliveryBackoff is the time for which deliveries to existing accounts skip the sources after one has

@@ -228,6 +228,20 @@ func TestRecipients(t *testing.T) {
 	})
 }
 
+// TestMailDoesNotReviveRemovedUser: the node still remembers the source's answer from the last delivery.
+func TestMailDoesNotReviveRemovedUser(t *testing.T) {
+	s, a, _, store := newTestSet(t, new(bytes.Buffer))
+	a.users["ann@example.org"] = ""
+	if _, err := s.Recipient(t.Context(), "ann@example.org"); err != nil {
+		t.Fatal(err)
+	}
+	delete(a.users, "ann@example.org")
+	delete(store.users, "ann@example.org")
+	if _, err := s.Recipient(t.Context(), "ann@example.org"); mailbox.KindOf(err) != mailbox.NonExistent {
+		t.Errorf("got %v, and the accounts %q", err, store.names())
+	}
+}
+
 // TestRestrictions: a user who may not log in gets mail, and one whom a source has disabled does not.
 // If the source does not answer, mail for existing accounts is delivered.
 func TestRestrictions(t *testing.T) {
