@@ -37,7 +37,7 @@ func Run(ctx context.Context, file string, started func(*Node) error) error {
 		Log:       log,
 		SetLevel:  level.Set,
 		Listeners: true,
-		Scripts:   func() *sievescripts.Dir { return setup.ScriptsForServer(c, file) },
+		Scripts:   func() *sievescripts.Dir { return setup.Scripts(c, file) },
 	}
 	return node.Serve(ctx, c, o, func(s *node.Server) error { return started(&Node{server: s}) })
 }

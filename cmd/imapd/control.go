@@ -115,7 +115,7 @@ func openControl(ctx context.Context, c *config.Config, a *app) (*admin.Service,
 		log, _ := serverlog.New(unguarded(a.stderr), config.Server{LogFormat: "console", LogLevel: zerolog.LevelWarnValue})
 		s, err := node.OpenAdmin(ctx, c, log)
 		if err == nil {
-			s.Scripts = func() *sievescripts.Dir { return setup.ScriptsForServer(c, a.configFile) }
+			s.Scripts = func() *sievescripts.Dir { return setup.Scripts(c, a.configFile) }
 		}
 		if mailbox.KindOf(err) != mailbox.InUse {
 			return s, err

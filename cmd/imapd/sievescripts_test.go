@@ -19,13 +19,13 @@ func TestServerKnowsOfSieve(t *testing.T) {
 	dataDir := t.TempDir()
 	c := config.Default()
 	c.Server.DataDir = dataDir
-	if setup.ScriptsForServer(c, "") != nil {
+	if setup.Scripts(c, "") != nil {
 		t.Error("Sieve is set up in an empty directory")
 	}
 	if err := setup.LinkScripts(dataDir, filepath.Join(dataDir, "unreachable")); err != nil {
 		t.Fatal(err)
 	}
-	if setup.ScriptsForServer(c, "") == nil {
+	if setup.Scripts(c, "") == nil {
 		t.Error("the link is not noticed")
 	}
 }

@@ -24,14 +24,9 @@ var mailHome = lazy.Regexp(`(?m)^mail_home = (/[^%]*)/%`)
 // Packaged reports whether the service of Starling's packages uses a configuration file.
 func Packaged(file string) bool { return file == DefaultConfigFile && Installed() }
 
-// Scripts returns nil if Dovecot does not filter mail for this installation. file is the path of c.
+// Scripts returns nil if Dovecot does not filter mail for this installation. file is the path of c. The
+// server and the commands must get the same answer, although the server may not read Dovecot's configuration.
 func Scripts(c *config.Config, file string) *sievescripts.Dir {
-	return scriptsIn(scriptsRoot(c, file), c)
-}
-
-// ScriptsForServer is like Scripts, but also works for a server that may not read Dovecot's
-// configuration.
-func ScriptsForServer(c *config.Config, file string) *sievescripts.Dir {
 	root := scriptsRoot(c, file)
 	if root == "" && Packaged(file) && exists(DefaultScripts) {
 		root = DefaultScripts
