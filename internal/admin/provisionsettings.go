@@ -183,7 +183,7 @@ func (p Provisioner) write(ctx context.Context, w mailbox.UserWrite, origin stri
 	if err := guard.claim(ctx, claimed); err != nil {
 		return err
 	}
-	if err := p.s.setAsideUnlisted(ctx, gained); err != nil { // the last check, before any rights are revoked
+	if err := p.s.setAsideUnlisted(ctx, w.Name, gained); err != nil { // the last check, before any rights are revoked
 		return err
 	}
 	for _, name := range gained {

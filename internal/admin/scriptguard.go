@@ -89,16 +89,16 @@ func scriptsLeftError(left origins, where string) error {
 	return &CodedError{CodeScriptsLeft, fmt.Sprintf(format, first, where)}
 }
 
-// setAsideUnlisted moves the scripts that this node sees under vacant names, although LeftScripts lacks
-// them. 0.17.0 leaves such scripts, and so does the restore of a backup. Commands keep them, because an
+// setAsideUnlisted moves the scripts that this node sees under the new names of a user, although
+// LeftScripts lacks them. 0.17.0 leaves such scripts, and so does the restore of a backup. Commands keep them, because an
 // administrator may have copied them for users who are yet to be imported.
-func (s *Service) setAsideUnlisted(ctx context.Context, names []string) error {
+func (s *Service) setAsideUnlisted(ctx context.Context, user string, names []string) error {
 	dir := s.scriptDir()
 	if dir == nil {
 		return nil
 	}
 	for _, name := range names {
-		if !dir.Has(name) {
+		if !dir.Has(name) || dir.LinksTo(name, user) {
 			continue
 		}
 		_, err := s.Store.User(ctx, name)

@@ -207,6 +207,22 @@ func TestUnlistedScripts(t *testing.T) {
 	}
 }
 
+// TestOwnLinkStays: an administrator may link an alias to its user's scripts before a program adds it.
+func TestOwnLinkStays(t *testing.T) {
+	s := newService(t)
+	home := addScripts(t, s)
+	link := filepath.Join(filepath.Dir(home), "sales")
+	if err := os.Symlink("ann", link); err != nil {
+		t.Fatal(err)
+	}
+	u := mustDo(t, s, NewUser{Name: leaver})
+	aliases := Settings{Aliases: &[]string{"sales@example.org"}}
+	_, err := Provisioner{s: s}.Change(t.Context(), Target{User: leaver, Account: u.Account}, aliases)
+	if err != nil || !exists(link) {
+		t.Errorf("got %v, the link is in place: %t", err, exists(link))
+	}
+}
+
 // TestImpossiblePaths: a name that can have no directory has no scripts, and holds up no other name.
 func TestImpossiblePaths(t *testing.T) {
 	s := newService(t)

@@ -55,6 +55,13 @@ func (s *Dir) Has(name string) bool {
 	return found
 }
 
+// LinksTo reports whether an alias has a link to the scripts of a user.
+func (s *Dir) LinksTo(alias, user string) bool {
+	link, _ := s.paths(alias)
+	home, _ := s.paths(user)
+	return slices.Contains(s.linksTo(home), link)
+}
+
 // Remove sets the scripts of a removed user aside, and deletes the links of the user's aliases. If the
 // name was an alias, it deletes its link.
 func (s *Dir) Remove(name, origin string) error {
