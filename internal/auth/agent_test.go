@@ -1,7 +1,11 @@
 package auth
 
 import (
+	"bytes"
 	"testing"
+	"testing/synctest"
+
+	"github.com/starling-mail/starling/mailbox"
 )
 
 // TestSplitAgent: a * separates two names only where an administrator may log in so.
@@ -44,4 +48,24 @@ func TestAdminLoginNeedsItsSetting(t *testing.T) {
 			t.Errorf("allowed %v: %v", allowed, err)
 		}
 	}
+}
+
+// TestAdminLoginEndsWithItsCredentials: the session for a user must end when the administrator's token
+// expires, or when the administrator's password changes in a source.
+func TestAdminLoginEndsWithItsCredentials(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		a, sources := newSourceAuth(t, new(bytes.Buffer), mailbox.User{Name: "bob@example.org"})
+		a.o.AdminLogin, a.o.Tokens = true, fakeTokens{}
+		sources.user.Admin = true
+		sources.verifiedBy = mailbox.SourceLogin{Source: "staff", User: "alice", Password: "digest"}
+
+		l, err := a.Authenticate(t.Context(), testRemote, Credentials{User: "alice", Identity: "bob", Password: "secret"})
+		if err != nil || l.Name != "bob@example.org" || l.Source != sources.verifiedBy {
+			t.Errorf("with a password: got %+v, %v", l, err)
+		}
+		l, err = a.Authenticate(t.Context(), testRemote, Credentials{User: "alice", Identity: "bob", Token: "for:alice", Mechanism: OAuthBearer})
+		if err != nil || l.Name != "bob@example.org" || !l.Expires.Equal(tokenEnd) {
+			t.Errorf("with a token: got %+v, %v", l, err)
+		}
+	})
 }

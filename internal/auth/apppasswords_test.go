@@ -91,6 +91,8 @@ func TestAppPasswords(t *testing.T) {
 	}{
 		"revoked twice": {s.RevokeAppPassword(t.Context(), "alice", "Phone"), mailbox.NonExistent},
 		"no name":       {second(s.AddAppPassword(t.Context(), "alice", mailbox.AppPassword{Name: " "})), mailbox.Cannot},
+		"dots":          {second(s.AddAppPassword(t.Context(), "alice", mailbox.AppPassword{Name: ".."})), mailbox.Cannot},
+		"a path":        {second(s.AddAppPassword(t.Context(), "alice", mailbox.AppPassword{Name: " ./../ "})), mailbox.Cannot},
 		"taken":         {second(s.AddAppPassword(t.Context(), "alice", mailbox.AppPassword{Name: "Printer"})), mailbox.AlreadyExists},
 		"bad protocol":  {second(s.AddAppPassword(t.Context(), "alice", mailbox.AppPassword{Name: "x", Protocols: []string{"pop3"}})), mailbox.Cannot},
 		"read and send": {second(s.AddAppPassword(t.Context(), "alice", mailbox.AppPassword{Name: "x", Protocols: []string{ProtocolIMAPRead, ProtocolSMTP}})), mailbox.Cannot},

@@ -165,6 +165,28 @@ func TestSimpleDigestsAreNotRemembered(t *testing.T) {
 	}
 }
 
+// A digest from another node neither lifts a lock, nor decides which password a renewal stores.
+func TestRememberedPasswordsThatDoNotCount(t *testing.T) {
+	s := newTestServer(t, nil)
+	hash := s.store.users[s.alice.Name].Password
+	locked := mailbox.AddLock(hash)
+	memory := sharedlogins.New(time.Hour, 0)
+	memory.AddVerified(s.alice.Name, locked, "secret")
+	memory.AddVerified(s.alice.Name, hash, "wrong")
+	memory.AddVerified("", hash, "wrong")
+	stronger, err := NewHasher(HashOptions{Memory: 16, Time: 2, Logins: memory})
+	succeed(t, err)
+
+	if right, err := stronger.VerifyUser(t.Context(), s.alice.Name, locked, "secret"); right || err != nil {
+		t.Errorf("a locked hash: got %v, %v", right, err)
+	}
+	a := New(Options{Users: s.store, Names: newTestNames(t), Hasher: stronger, Renew: s.store.RenewPassword})
+	_, err = a.tryPassword(t.Context(), testRemote, "alice", "wrong")
+	if stored := s.store.users[s.alice.Name].Password; !errors.Is(err, ErrCredentials) || stored != hash {
+		t.Errorf("an outdated hash: got %v, and the store has %s", err, stored)
+	}
+}
+
 // A source's changes bring no event. Once the cache has expired, the remembered password must not
 // outlast them.
 func TestRememberedPasswordOfChangedHash(t *testing.T) {

@@ -61,6 +61,40 @@ func TestLoginsThatTheCacheMustNotDecide(t *testing.T) {
 	}
 }
 
+// TestCachedLoginOfReplacedAccount: a user who is imported again has the same hash, but other mail.
+func TestCachedLoginOfReplacedAccount(t *testing.T) {
+	s := newTestServer(t, nil)
+	succeed(t, s.login(t, "secret"))
+	successor := s.store.users[s.alice.Name]
+	successor.Account = mailbox.NewAccountID()
+	s.store.users[s.alice.Name] = successor
+	l, err := s.Authenticate(t.Context(), testRemote, Credentials{User: "alice", Password: "secret", Protocol: ProtocolPOP3})
+	if err != nil || l.Account != successor.Account {
+		t.Errorf("got the account %v, want %v; %v", l.Account, successor.Account, err)
+	}
+}
+
+// TestCachedSubmissionInOutage: a mail server on this machine goes on, but not with logins for others.
+func TestCachedSubmissionInOutage(t *testing.T) {
+	s := newTestServer(t, func(o *Options) { o.AdminLogin = true })
+	_, err := s.Add(t.Context(), NewUser{Name: "root", Password: "master", Admin: true})
+	succeed(t, err)
+	submit := func(identity string) error {
+		c := Credentials{User: "root", Identity: identity, Password: "master", Protocol: ProtocolSMTP}
+		return second(s.Authenticate(t.Context(), netip.IPv6Loopback(), c))
+	}
+	succeed(t, submit("alice"))
+	s.store.fail = &mailbox.Error{Kind: mailbox.Unavailable, Op: "user"}
+	if err := submit(""); err != nil {
+		t.Errorf("the own login gets %v", err)
+	}
+	s.store.fail = nil
+	succeed(t, s.SetPassword(t.Context(), "root", "other"))
+	if err := submit("alice"); !errors.Is(err, ErrCredentials) {
+		t.Errorf("the login for a user, with the old password, gets %v", err)
+	}
+}
+
 func TestIsRehash(t *testing.T) {
 	h := newTestHasher(t)
 	hashed, err := h.Hash(t.Context(), "secret")

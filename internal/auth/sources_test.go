@@ -23,6 +23,7 @@ type fakeSources struct {
 	asked []string
 
 	password, remembered SourcePassword
+	verifiedBy           mailbox.SourceLogin
 }
 
 func (f *fakeSources) PasswordOf(_ context.Context, _ string, fresh bool) (SourcePassword, error) {
@@ -45,7 +46,7 @@ func (f *fakeSources) Verify(_ context.Context, remote netip.Addr, name, passwor
 	case password != "secret":
 		return SourceUser{}, ErrCredentials
 	}
-	return SourceUser{User: f.user}, nil
+	return SourceUser{User: f.user, VerifiedBy: f.verifiedBy}, nil
 }
 
 func (f *fakeSources) User(context.Context, string) (mailbox.User, error) { return f.user, f.err }
