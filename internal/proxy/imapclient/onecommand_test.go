@@ -278,6 +278,53 @@ func TestUncheckedText(t *testing.T) {
 	}
 }
 
+// TestQuotesInUncheckedText: a text is sent only if it closes its strings, and has no "{" outside of them.
+func TestQuotesInUncheckedText(t *testing.T) {
+	for text, isSent := range map[string]bool{
+		`"{1+}"`: true, `"\"{1+}"`: true, `"\\"`: true, `\"a"`: true, `"\"" ""`: true,
+		`"a" {1+}`: false, `"\\" {1+}`: false, `"\"" {1+}`: false, `\{1+}`: false,
+		`"a\"`: false, `\"`: false, "\"a\r\nq DELETE x\"": false, "\"\\\n\"": false, "a\x1f": false,
+	} {
+		s, c := dialFussy(t, rand.New(rand.NewPCG(0, 0)), 0)
+		err := c.Do(t.Context(), &imapclient.Raw{Command: "X", Arguments: []imapwire.Value{{Form: imapwire.Punctuation, Text: text}}})
+		var want []string
+		if isSent {
+			want = []string{"s1 X " + text}
+		}
+		if (err == nil) != isSent || !slices.Equal(s.commands, want) {
+			t.Errorf("%q: the server has got %q, error %v", text, s.commands, err)
+		}
+		c.Close()
+	}
+}
+
+// TestQuotedOrLiteral: a string that a server might refuse or misread in quotes becomes a literal.
+func TestQuotedOrLiteral(t *testing.T) {
+	const dovecot, other = 0, 1
+	for _, row := range []struct {
+		kind     int
+		text     string
+		isQuoted bool
+	}{
+		{other, strings.Repeat("a", 1000), true},
+		{other, strings.Repeat("a", 1001), false},
+		{other, "a\x00", false},
+		{other, "ä", false},
+		{other, "\u0080", false},
+		{dovecot, "ä", true},
+		{dovecot, "\xe4", false},
+	} {
+		s, c := dialFussy(t, rand.New(rand.NewPCG(0, 0)), row.kind)
+		_ = c.Do(t.Context(), &imapclient.Raw{Command: "X", Arguments: []imapwire.Value{{Form: imapwire.Quoted, Text: row.text}}}) // it may be refused
+		want := fmt.Sprintf("s1 X {%d}", len(row.text))
+		if row.isQuoted {
+			want = `s1 X "` + row.text + `"`
+		}
+		same(t, fmt.Sprintf("%.10q", row.text), s.commands, []string{want})
+		c.Close()
+	}
+}
+
 // TestKeywordSearch: a keyword that no message can have matches nothing, and all others are searched for.
 func TestKeywordSearch(t *testing.T) {
 	for keyword, want := range map[string]string{
