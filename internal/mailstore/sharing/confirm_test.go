@@ -48,6 +48,75 @@ func confirmations(ctx context.Context) map[string]func(*Watcher) error {
 	}
 }
 
+// A groupSource gives rights to the group $staff, and has the guest in one group, or in none.
+type groupSource struct {
+	Source
+	group string
+}
+
+func (s *groupSource) ACL(context.Context) (acl mailbox.ACL, err error) {
+	staff := mailbox.Grantee{Group: "$staff"}
+	acl.Grants = []mailbox.Grant{{Mailbox: box, Owner: owner, OwnerName: "owner", To: staff, ToName: staff.Group, Rights: mailbox.RightRead}}
+	if s.group != "" {
+		acl.Members = []mailbox.Member{{Group: s.group, User: guest.Account, Name: guest.Name}}
+	}
+	return acl, nil
+}
+
+func (s *groupSource) ACLOf(ctx context.Context, _ []mailbox.AccountID) (mailbox.ACL, error) {
+	return s.ACL(ctx)
+}
+
+func (s *groupSource) RightsOf(ctx context.Context, _ mailbox.AccountID, _ []mailbox.ID) (mailbox.ACL, error) {
+	return s.ACL(ctx)
+}
+
+// TestConfirmGroups: the user joins and leaves a group, and the Watcher gets no event.
+func TestConfirmGroups(t *testing.T) {
+	s := new(groupSource)
+	w := Watch(s, zerolog.Nop())
+	defer w.Close()
+	if err := w.Refresh(t.Context()); err != nil {
+		t.Fatal(err)
+	}
+	for _, group := range []string{"$staff", "$staff", "$other", "$staff", ""} {
+		before, isChange := w.Table(), s.group != group
+		s.group = group
+		err := confirmations(t.Context())["rights"](w)
+		got := w.Table().Rights(guest, owner, box)
+		if err != nil || (got != 0) != (group == "$staff") || (w.Table() != before) != isChange {
+			t.Errorf("in %q: rights %q, another table: %t; %v", group, got, w.Table() != before, err)
+		}
+	}
+}
+
+// TestEachChangeIsPending: until a change is read, sessions must not trust the table.
+func TestEachChangeIsPending(t *testing.T) {
+	for name, announce := range map[string]func(*Watcher){
+		"an account": func(w *Watcher) { w.OnEvents(rightsChanged(owner)) },
+		"a mailbox": func(w *Watcher) {
+			w.OnEvents([]mailbox.Event{{Kind: mailbox.EventACLChanged, Account: owner, Mailbox: box}})
+		},
+		"lost events": (*Watcher).Lost,
+	} {
+		synctest.Test(t, func(t *testing.T) {
+			s := &source{err: errors.New("the store is down")}
+			w := Watch(s, zerolog.Nop())
+			defer w.Close()
+			announce(w)
+			synctest.Wait()
+			if heard, isPending := w.Pending(); heard != 1 || !isPending {
+				t.Errorf("%s, during the outage: %d changes, pending: %t", name, heard, isPending)
+			}
+			s.set(0, nil)
+			synctest.Sleep(retryAfter)
+			if heard, isPending := w.Pending(); heard != 1 || isPending {
+				t.Errorf("%s, after the outage: %d changes, pending: %t", name, heard, isPending)
+			}
+		})
+	}
+}
+
 // A heldSource delays the results of ACLOf until release is closed.
 type heldSource struct {
 	source
