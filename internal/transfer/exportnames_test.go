@@ -10,6 +10,7 @@ func TestExportShortensLongNames(t *testing.T) {
 	longest := strings.Repeat("a", maxFolderName-1)
 	russian := strings.Repeat("Переписка по договору/", 5)
 	tooLong := []string{longest + "a", russian + "1", russian + "2", strings.Repeat(".", 100)}
+	tooLong = append(tooLong, longest+"plumless", longest+"buckeroo") // these have the same CRC-32
 	fitting := []string{longest, shortenName(tooLong[0], nil)}
 	s := newMemStore(t)
 	for _, name := range append(fitting, tooLong...) {

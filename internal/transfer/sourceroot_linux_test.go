@@ -2,11 +2,14 @@ package transfer
 
 import (
 	"errors"
+	"fmt"
 	"os"
 	"path/filepath"
 	"strings"
 	"syscall"
 	"testing"
+
+	"golang.org/x/sys/unix"
 )
 
 const (
@@ -135,5 +138,64 @@ func TestSpecialFiles(t *testing.T) {
 	}
 	if got := strings.Join(doubtful, " "); got != ".Notes subscriptions" {
 		t.Errorf("the import names %q", got)
+	}
+}
+
+// TestLinkedSpecialFileStaysClosed: opening a device or a pipe can have effects of its own.
+func TestLinkedSpecialFileStaysClosed(t *testing.T) {
+	h := newHome(t)
+	h.must(syscall.Mkfifo(h.join("bob/pipe"), 0o600))
+	h.link("ann/pipe", "../bob/pipe", annUID)
+	h.link("ann/device", os.DevNull, annUID)
+	for _, name := range []string{"ann/pipe", "ann/device"} {
+		file, err := sourceRoot(h.join("ann")).openAny(h.join(name))
+		if !errors.Is(err, errNotRegular) {
+			t.Errorf("%s: got %v", name, err)
+			file.Close()
+		}
+	}
+}
+
+// TestChainsOfLinks: the limit is that of Linux, and it ends a loop.
+func TestChainsOfLinks(t *testing.T) {
+	h := newHome(t)
+	h.link("ann/loop", "../ann/loop", annUID)
+	h.link("ann/1", "cur/1", annUID)
+	for i := 2; i <= 41; i++ {
+		h.link(fmt.Sprint("ann/", i), fmt.Sprint(i-1), annUID)
+	}
+	for name, want := range map[string]error{"ann/40": nil, "ann/41": syscall.ELOOP, "ann/loop": syscall.ELOOP} {
+		if _, err := sourceRoot(h.join("ann")).stat(h.join(name)); !errors.Is(err, want) {
+			t.Errorf("%s: got %v, want %v", name, err, want)
+		}
+	}
+}
+
+// TestParentOfMovedDirectory: a directory that is moved during the walk does not lead out of the tree.
+func TestParentOfMovedDirectory(t *testing.T) {
+	h := newHome(t)
+	directory, err := pin(unix.AT_FDCWD, h.join("ann/cur"), h.join("ann/cur"))
+	h.must(err)
+	defer directory.handle.Close()
+	h.must(os.Rename(h.join("ann/cur"), h.join("bob/moved")))
+	walk := pathWalk{root: sourceRoot(h.join("ann"))}
+	parent, err := walk.enter(directory, "..")
+	h.must(err)
+	defer parent.handle.Close()
+	want, err := os.Stat(h.join("ann"))
+	h.must(err)
+	if !os.SameFile(parent.info, want) {
+		t.Error("the walk has left the tree")
+	}
+}
+
+// TestOnlyTheJudgedFileIsRead: the check takes this path for ann/cur/1, and Linux opens bob/cur/1, as
+// after a change between the two.
+func TestOnlyTheJudgedFileIsRead(t *testing.T) {
+	h := newHome(t)
+	h.link("ann/foreign", "../bob/cur", annUID)
+	got, err := sourceRoot(h.join("ann")).readFile(h.join("ann/foreign") + "/../cur/1")
+	if err == nil {
+		t.Errorf("got %q", got)
 	}
 }

@@ -54,6 +54,22 @@ func TestTruncatedAtAnyByte(t *testing.T) {
 	}
 }
 
+// TestTruncatedAtLineEnd: the header alone shows that these messages need a check.
+func TestTruncatedAtLineEnd(t *testing.T) {
+	for name, c := range map[string]struct{ sent, rest string }{
+		"no text":           {"Subject: b\r\n", "To: ann\r\n\r\n"},
+		"a buffer's length": {"Subject: " + strings.Repeat("b", 4096-len("Subject: ")) + "\r\n", "\r\ntext\r\n"},
+		"further fields":    {"CONTENT-TYPE: Multipart/Mixed; boundary=x\r\nSubject: a longer one\r\n\r\n--x\r\n", "\r\none\r\n--x--\r\n"},
+	} {
+		bring(t, newDovecot([]string{c.sent}, map[int]string{1: c.sent + c.rest}), func(n *localAccount) {
+			if result, err := n.sync(); err != nil || result.Complete() {
+				t.Errorf("%s: got %+v, %v", name, result, err)
+			}
+			n.has()
+		})
+	}
+}
+
 func TestTruncatedInLaterBatchStopsExactImport(t *testing.T) {
 	var sent, subjects []string
 	for i := range 450 {
@@ -99,7 +115,12 @@ func TestOddMessagesAreNotTruncated(t *testing.T) {
 }
 
 func TestUsualMessagesNeedNoCheck(t *testing.T) {
-	server := newDovecot([]string{letterOf("a"), "Content-Type: multipart/mixed; boundary=x\r\n\r\n--x\r\n\r\n--x--\r\n\r\n"}, nil)
+	server := newDovecot([]string{
+		letterOf("a"),
+		"Content-Type: multipart/mixed; boundary=x\r\n\r\n--x\r\n\r\n--x--\r\n\r\n",
+		"Subject: about multipart/mixed\r\n\r\ntext\r\n",
+		"Subject: no CR\n\ntext\n",
+	}, nil)
 	bring(t, server, func(n *localAccount) { n.whole() })
 	if commands := strings.Join(server.newCommands(), "\n"); strings.Contains(commands, "[TEXT]") {
 		t.Errorf("got the commands\n%s", commands)
