@@ -245,6 +245,49 @@ func TestNewNames(t *testing.T) {
 	}
 }
 
+// TestLengthOfNames: the limits are those of RFC 5321 §4.5.3.1.
+func TestLengthOfNames(t *testing.T) {
+	p := newService(t).Provisioner()
+	local := strings.Repeat("a", 64)
+	domain := "@" + strings.Repeat(strings.Repeat("d", 60)+".", 3)
+	for name, want := range map[string]string{
+		local + "@example.org": "ok", local + "a@example.org": "invalid",
+		local + domain + "abcdef": "ok", local + domain + "abcdefg": "invalid",
+	} {
+		if _, err := p.Add(t.Context(), name, Settings{}); outcome(err) != want {
+			t.Errorf("%d bytes: got %v, want %s", len(name), err, want)
+		}
+	}
+}
+
+// TestInvalidDomains: no pattern or address lists the accounts of other domains.
+func TestInvalidDomains(t *testing.T) {
+	p := newService(t).Provisioner()
+	for _, domain := range []string{"*", "*.org", "example.or?", "ann@example.org", "@example.org", "a b"} {
+		if _, err := p.List(t.Context(), domain, "", 9); outcome(err) != "invalid" {
+			t.Errorf("%q: got %v", domain, err)
+		}
+	}
+}
+
+// TestMissingUserOfBackend: a program must not conclude that a user on a backend is gone.
+func TestMissingUserOfBackend(t *testing.T) {
+	s := newService(t)
+	for _, row := range []struct {
+		route LoginRoute
+		want  Code
+	}{
+		{LoginRoute{}, CodeNoSuchUser},
+		{LoginRoute{Upstream: "d", Backend: "d"}, CodeManagedElsewhere},
+		{LoginRoute{Upstream: "d", Bridge: auth.MasterAllow}, CodeNoSuchUser},
+	} {
+		s.LoginRoute = func(string) LoginRoute { return row.route }
+		if _, err := s.Provisioner().Get(t.Context(), leaver); !hasCode(err, row.want) {
+			t.Errorf("%+v: got %v", row, err)
+		}
+	}
+}
+
 // TestGivenNamesLoseRights: only a request that succeeds revokes rights, and only those of its new names.
 func TestGivenNamesLoseRights(t *testing.T) {
 	ctx := t.Context()

@@ -2,6 +2,7 @@ package admin
 
 import (
 	"context"
+	"errors"
 	"os"
 	"path/filepath"
 	"slices"
@@ -100,17 +101,18 @@ func TestEachWayReleasesNames(t *testing.T) {
 // TestEachWayClaimsNames: however a name gets a user, the previous owner's scripts are moved first.
 func TestEachWayClaimsNames(t *testing.T) {
 	for way, claim := range map[string]step{
-		"add":            stepOf(NewUser{Name: "Ann@example.org"}),
-		"add, an alias":  stepOf(NewUser{Name: "x@example.org", Aliases: []string{leaver}}),
-		"set aliases":    stepOf(SetAliases{User: stayer, Aliases: []string{leaver}}),
-		"add aliases":    stepOf(AddAliases{User: stayer, Aliases: []string{leaver}}),
-		"import":         importing(auth.ListedUser{Name: leaver}),
-		"import, update": importing(auth.ListedUser{Name: stayer, Aliases: []string{leaver}}),
-		"rename":         stepOf(RenameUser{User: stayer, To: leaver}),
-		"rename domain":  stepOf(RenameDomain{User: "@old.example", To: "@example.org"}),
-		"restore":        stepOf(RestoreUser{User: "cyd@example.org", As: leaver}),
-		"restore, alias": stepOf(RestoreUser{User: "cyd@example.org"}),
-		"from a backup":  stepOf(RestoreUserFrom{Folder: "/backup", User: leaver}),
+		"add":              stepOf(NewUser{Name: "Ann@example.org"}),
+		"add, an alias":    stepOf(NewUser{Name: "x@example.org", Aliases: []string{leaver}}),
+		"set aliases":      stepOf(SetAliases{User: stayer, Aliases: []string{leaver}}),
+		"add aliases":      stepOf(AddAliases{User: stayer, Aliases: []string{leaver}}),
+		"import":           importing(auth.ListedUser{Name: leaver}),
+		"import, an alias": importing(auth.ListedUser{Name: "x@example.org", Aliases: []string{leaver}}),
+		"import, update":   importing(auth.ListedUser{Name: stayer, Aliases: []string{leaver}}),
+		"rename":           stepOf(RenameUser{User: stayer, To: leaver}),
+		"rename domain":    stepOf(RenameDomain{User: "@old.example", To: "@example.org"}),
+		"restore":          stepOf(RestoreUser{User: "cyd@example.org", As: leaver}),
+		"restore, alias":   stepOf(RestoreUser{User: "cyd@example.org"}),
+		"from a backup":    stepOf(RestoreUserFrom{Folder: "/backup", User: leaver}),
 	} {
 		t.Run(way, func(t *testing.T) {
 			s := newService(t)
@@ -163,6 +165,72 @@ func TestScriptsOfPresentUsersStay(t *testing.T) {
 	left := mustDo(t, s, LeftScripts{})
 	if !exists(home) || len(left) != 1 || left[leaver] == "" { // a removal may be under way
 		t.Errorf("scripts in place: %t; reserved: %v", exists(home), left)
+	}
+}
+
+// TestReservationHoldsUpOnlyItsName: other names can be given while a node with scripts is out of reach.
+func TestReservationHoldsUpOnlyItsName(t *testing.T) {
+	s := newService(t)
+	s.ScriptNodes = scriptsOn(map[string]bool{"n1": true})
+	mustDo(t, s, NewUser{Name: leaver})
+	mustDo(t, s, RemoveUser{User: leaver})
+	mustDo(t, s, NewUser{Name: stayer})
+	if left := mustDo(t, s, LeftScripts{}); left[leaver] == "" {
+		t.Errorf("reserved: %v", left)
+	}
+}
+
+// TestScriptsLeaveWithTheirUser: a login source may give the name to somebody else, without any claim.
+func TestScriptsLeaveWithTheirUser(t *testing.T) {
+	s := newService(t)
+	mustDo(t, s, NewUser{Name: leaver})
+	home := addScripts(t, s)
+	mustDo(t, s, RemoveUser{User: leaver})
+	if left := mustDo(t, s, LeftScripts{}); exists(home) || len(left) > 0 {
+		t.Errorf("scripts in place: %t; reserved: %v", exists(home), left)
+	}
+}
+
+// TestNameTakenAfterItsCheck: the scripts belong to a user whom another request has just added.
+func TestNameTakenAfterItsCheck(t *testing.T) {
+	s := newService(t)
+	mustDo(t, s, NewUser{Name: leaver})
+	home := addScripts(t, s)
+	if err := s.setAsideUnlisted(t.Context(), stayer, []string{leaver}); err != nil || !exists(home) {
+		t.Errorf("got %v, scripts in place: %t", err, exists(home))
+	}
+}
+
+// A precededStore lets another request run before it writes a list.
+type precededStore struct {
+	auth.UserStore
+	precede func()
+}
+
+func (s precededStore) WriteUsers(ctx context.Context, list []mailbox.UserWrite) error {
+	s.precede()
+	return s.UserStore.WriteUsers(ctx, list)
+}
+
+// TestNamesChangedBeforeTheWrite: an import would release names that it has not reserved, or change another account.
+func TestNamesChangedBeforeTheWrite(t *testing.T) {
+	for name, others := range map[string][]step{
+		"another alias":   {stepOf(AddAliases{User: leaver, Aliases: []string{"sales@example.org"}})},
+		"another account": {stepOf(RemoveUser{User: leaver}), stepOf(NewUser{Name: leaver})},
+	} {
+		s := newService(t)
+		mustDo(t, s, NewUser{Name: leaver})
+		store := guardedStore{guard: &scriptGuard{s: s}, UserStore: precededStore{accounts{s.Store}, func() {
+			for _, other := range others {
+				if err := other(t.Context(), s); err != nil {
+					t.Fatal(err)
+				}
+			}
+		}}}
+		change := mailbox.UserChange{Aliases: &[]string{"late@example.org"}}
+		if err := store.WriteUsers(t.Context(), []mailbox.UserWrite{{Name: leaver, Change: change}}); !errors.Is(err, errOvertaken) {
+			t.Errorf("%s: got %v", name, err)
+		}
 	}
 }
 
