@@ -20,6 +20,8 @@ import (
 func TestRestoreAcrossMailboxes(t *testing.T) {
 	for _, c := range []struct {
 		expunged, present, marked string // mailboxes with a copy; a marked one has \Deleted
+		only                      string // MailWork.Mailbox
+		apart                     bool   // without MailWork.AcrossMailboxes
 		restored, foundIn         string
 	}{
 		{expunged: "Work", restored: "Work"},
@@ -30,6 +32,8 @@ func TestRestoreAcrossMailboxes(t *testing.T) {
 		{expunged: "Work", present: "Bin Bin/Old Junk Spam Trash Trash/Old", restored: "Work"},
 		{expunged: "Work", present: "Archive", foundIn: "Archive"},
 		{expunged: "Work", present: "Binders", foundIn: "Binders"},
+		{expunged: "Bin Work", only: "Bin", restored: "Bin"},
+		{expunged: "Bin Work", present: "Archive", apart: true, restored: "Bin Work"},
 		{expunged: "Work", marked: "Archive", restored: "Work"},
 	} {
 		ctx := t.Context()
@@ -73,13 +77,15 @@ func TestRestoreAcrossMailboxes(t *testing.T) {
 		mark(inbox.ID) // so that the original does not count
 
 		var restored, foundIn []string
-		must(s.WorkOnMail(ctx, MailWork{Do: MailRestore, SkipDuplicates: true, AcrossMailboxes: true}, func(r MailReport) {
+		work := MailWork{Do: MailRestore, Mailbox: c.only, SkipDuplicates: true, AcrossMailboxes: !c.apart}
+		must(s.WorkOnMail(ctx, work, func(r MailReport) {
 			if r.Error != "" || (len(r.Elsewhere) > 0) != (len(r.FoundIn) > 0) {
 				t.Errorf("%+v: got %+v", c, r)
 			}
 			restored = append(restored, slices.Repeat([]string{r.Mailbox}, r.Count)...)
 			foundIn = append(foundIn, r.FoundIn...)
 		}))
+		slices.Sort(restored)
 		if strings.Join(restored, " ") != c.restored || strings.Join(foundIn, " ") != c.foundIn {
 			t.Errorf("%+v: restored to %q, found in %q", c, restored, foundIn)
 		}

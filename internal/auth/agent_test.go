@@ -63,6 +63,10 @@ func TestAdminLoginEndsWithItsCredentials(t *testing.T) {
 		if err != nil || l.Name != "bob@example.org" || l.Source != sources.verifiedBy {
 			t.Errorf("with a password: got %+v, %v", l, err)
 		}
+		l, err = a.tryPassword(t.Context(), testRemote, "alice", "secret")
+		if err != nil || len(sources.asked) != 1 || l.Source != sources.verifiedBy {
+			t.Errorf("the own login, from the cache: got %+v, %v", l, err)
+		}
 		l, err = a.Authenticate(t.Context(), testRemote, Credentials{User: "alice", Identity: "bob", Token: "for:alice", Mechanism: OAuthBearer})
 		if err != nil || l.Name != "bob@example.org" || !l.Expires.Equal(tokenEnd) {
 			t.Errorf("with a token: got %+v, %v", l, err)

@@ -1,6 +1,8 @@
 package transfer
 
 import (
+	"context"
+	"iter"
 	"slices"
 	"testing"
 
@@ -89,6 +91,31 @@ func TestEmptiedDestinationIsRemembered(t *testing.T) {
 	s.named("Sent").messages = nil
 	if got := importWith(t, s, source, journals, false, Watcher{}); got.Messages != 0 || len(s.boxes) != 2 {
 		t.Errorf("got %+v and %d mailboxes", got, len(s.boxes))
+	}
+}
+
+// An unreadableStore cannot read the messages of the mailbox Sent.
+type unreadableStore struct{ *memStore }
+
+func (s unreadableStore) Rows(ctx context.Context, id mailbox.ID, from imap.UID) iter.Seq2[Row, error] {
+	if id != s.named("Sent").ID {
+		return s.memStore.Rows(ctx, id, from)
+	}
+	return func(yield func(Row, error) bool) { yield(Row{}, &mailbox.Error{Kind: mailbox.Unavailable, Op: "rows"}) }
+}
+
+// TestUnreadableDestination: a new mailbox might double the mail of the one that cannot be read.
+func TestUnreadableDestination(t *testing.T) {
+	const a = "Subject: a\r\n\r\n"
+	s := newStoreWithSent(t, a)
+	source := openFiles(t, map[string]string{".Gesendet/cur/1.a:2,": a}, Options{})
+	j, err := OpenJournal(t.TempDir(), s.account, source.Path, false)
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer j.Close()
+	if got, err := Import(t.Context(), unreadableStore{s}, source, j, Watcher{}); err == nil || len(s.boxes) != 2 {
+		t.Errorf("got %+v, %v, and %d mailboxes", got, err, len(s.boxes))
 	}
 }
 

@@ -67,19 +67,23 @@ func TestMaildirInUse(t *testing.T) {
 
 // TestOrderOfMaildir: listed messages keep their UIDs. The others follow by name, also one whose UID is taken.
 func TestOrderOfMaildir(t *testing.T) {
-	files := map[string]string{uidListFile: "3 V7 N10\n3 :y\n5 :x\n"}
-	for _, name := range []string{"cur/a:2,", "new/b", "cur/x:2,", "new/y", "cur/y:2,S"} {
-		files[name] = "Subject: " + name + "\n\n"
-	}
-	s := newMemStore(t)
-	importWith(t, s, openFiles(t, files, Options{}), t.TempDir(), false, Watcher{})
-	var got []string
-	for _, m := range s.named("INBOX").messages {
-		got = append(got, fmt.Sprint(m.UID, " ", strings.Fields(m.body)[1]))
-	}
-	const want = "3 new/y | 5 cur/x:2, | 10 cur/y:2,S | 11 cur/a:2, | 12 new/b"
-	if strings.Join(got, " | ") != want {
-		t.Errorf("got %q, want %s", got, want)
+	for names, want := range map[string]string{
+		"cur/a:2, new/b cur/x:2, new/y cur/y:2,S": "3 new/y | 5 cur/x:2, | 10 cur/y:2,S | 11 cur/a:2, | 12 new/b",
+		"new/x cur/x:2,S":                         "5 new/x | 10 cur/x:2,S",
+	} {
+		files := map[string]string{uidListFile: "3 V7 N10\n3 :y\n5 :x\n"}
+		for name := range strings.FieldsSeq(names) {
+			files[name] = "Subject: " + name + "\n\n"
+		}
+		s := newMemStore(t)
+		importWith(t, s, openFiles(t, files, Options{}), t.TempDir(), false, Watcher{})
+		var got []string
+		for _, m := range s.named("INBOX").messages {
+			got = append(got, fmt.Sprint(m.UID, " ", strings.Fields(m.body)[1]))
+		}
+		if strings.Join(got, " | ") != want {
+			t.Errorf("got %q, want %s", got, want)
+		}
 	}
 }
 
