@@ -42,6 +42,13 @@ func (t *tx) listParts() {
 	t.Exec(`INSERT INTO feed_parts (name, since, until) ` + realParts + ` ON CONFLICT DO NOTHING`)
 }
 
+// partOwner selects the role that owns the tables if the node logs in as another member of it, and may give
+// it a new partition. Otherwise the value is empty, and the partition stays with the node's role.
+const partOwner = `coalesce((SELECT relowner::regrole::text FROM pg_class
+	WHERE oid = 'feed'::regclass AND pg_get_userbyid(relowner) <> current_user
+		AND has_schema_privilege(relowner, current_schema(), 'CREATE')
+		AND pg_has_role(relowner, CASE WHEN current_setting('server_version_num')::int < 160000 THEN 'MEMBER' ELSE 'SET' END)), '')`
+
 // extendFeed creates the partitions that are needed now and next. Writers do not wait for it,
 // because attaching an empty table does not lock them out.
 func (t *tx) extendFeed() (more bool, err error) {
@@ -50,7 +57,8 @@ func (t *tx) extendFeed() (more bool, err error) {
 			EXISTS (SELECT FROM feed_parts WHERE since <= n.now AND until > n.now),
 			(SELECT max(until) FROM feed_parts WHERE until <= n.now),
 			(SELECT min(since) FROM feed_parts WHERE since > n.now),
-			(SELECT max(until) FROM feed_parts)
+			(SELECT max(until) FROM feed_parts),
+			` + partOwner + `
 		FROM (SELECT clock_timestamp() AS now) AS n`
 	var (
 		now     time.Time
@@ -58,8 +66,9 @@ func (t *tx) extendFeed() (more bool, err error) {
 		before  *time.Time // end of the partition before now
 		after   *time.Time // start of the partition after now
 		last    *time.Time // end of the last partition
+		owner   string
 	)
-	if err := t.Rows(query, records.Into(&now, &covered, &before, &after, &last)); err != nil {
+	if err := t.Rows(query, records.Into(&now, &covered, &before, &after, &last, &owner)); err != nil {
 		return false, err
 	}
 	part := max(t.s.o.FeedRetention/feedParts, minFeedPart).Truncate(time.Microsecond)
@@ -72,29 +81,27 @@ func (t *tx) extendFeed() (more bool, err error) {
 		if after != nil && after.Before(until) {
 			until = *after
 		}
-		t.makePart(from, until)
+		t.makePart(from, until, owner)
 		if last == nil || last.Before(until) {
 			last = &until
 		}
 	}
 	for from := *last; from.Before(now.Add(feedAhead * part)); from = from.Add(part) {
-		t.makePart(from, from.Add(part))
+		t.makePart(from, from.Add(part), owner)
 	}
 	return false, nil
 }
 
-// makePart queues the statements that create a partition.
-func (t *tx) makePart(from, until time.Time) {
+// makePart queues the statements that create a partition. owner is the value of partOwner.
+func (t *tx) makePart(from, until time.Time, owner string) {
 	const form = "2006-01-02 15:04:05.999999Z07:00"
 	from, until = from.UTC(), until.UTC()
 	name := from.Format("feed_20060102t150405.000000")
 	name = strings.Replace(name, ".", "_", 1)
 	t.Exec(`CREATE TABLE ` + name + ` (LIKE feed INCLUDING ALL)`)
-	// The node may log in with one of several members of the role that owns the tables. If that role may
-	// not create tables in the schema, the partition stays with the member.
-	t.Exec(`DO $$ BEGIN EXECUTE format('ALTER TABLE ` + name + ` OWNER TO %s',
-		(SELECT relowner::regrole FROM pg_class WHERE oid = 'feed'::regclass));
-		EXCEPTION WHEN insufficient_privilege THEN NULL; END $$`)
+	if owner != "" {
+		t.Exec(`ALTER TABLE ` + name + ` OWNER TO ` + owner)
+	}
 	t.Exec(`ALTER TABLE feed ATTACH PARTITION ` + name + `
 		FOR VALUES FROM ('` + from.Format(form) + `') TO ('` + until.Format(form) + `')`)
 	t.Exec(`INSERT INTO feed_parts (name, since, until) VALUES ($1, $2, $3)`, name, from, until)

@@ -38,6 +38,7 @@ func TestAlternatingRoles(t *testing.T) {
 	open(t, Options{URL: asRole(t, admin, owner), Blobs: files, MaintainEvery: time.Hour}).Close()
 
 	s := open(t, Options{URL: asRole(t, admin, member), Blobs: files, MaintainEvery: time.Hour})
+	exec(t, admin, `REVOKE USAGE ON LANGUAGE plpgsql FROM PUBLIC`) // only changes of the schema need it
 	list := parts(t, s)
 	exec(t, admin, `DROP TABLE `+list[len(list)-1])
 	if err := s.Maintain(t.Context()); err != nil {
