@@ -45,7 +45,7 @@ func (a *app) originOf(name string) string {
 }
 
 // setAsideLeftScripts moves the scripts that the server has had to leave under names without a user.
-// Otherwise it would refuse to give these names away.
+// The server refuses to give these names away until then, so a failure is only a warning.
 func (a *app) setAsideLeftScripts() error {
 	dir := a.sieveScripts()
 	if dir == nil {
@@ -55,7 +55,10 @@ func (a *app) setAsideLeftScripts() error {
 	if err != nil {
 		return err
 	}
-	return c.SetAsideScripts(c.ctx, dir)
+	if err := c.SetAsideScripts(c.ctx, dir); err != nil {
+		a.warn(err.Error())
+	}
+	return nil
 }
 
 // followScripts is withScripts after a change that takes names from users. It also frees these names.
@@ -63,10 +66,7 @@ func (a *app) followScripts(change func(*sievescripts.Dir) error) error {
 	if err := a.withScripts(change); err != nil {
 		return err
 	}
-	if err := a.setAsideLeftScripts(); err != nil { // the names stay reserved
-		a.warn(err.Error())
-	}
-	return nil
+	return a.setAsideLeftScripts()
 }
 
 // refuseAdminCatchAll returns an error if aliases would give an administrator a catch-all, although
