@@ -201,6 +201,48 @@ func TestNameTakenAfterItsCheck(t *testing.T) {
 	}
 }
 
+// A storeWithoutEntries cannot change entries.
+type storeWithoutEntries struct{ mailstore.Store }
+
+func (storeWithoutEntries) ChangeEntry(context.Context, string, mailbox.AccountID, string, mailstore.EntryChange) error {
+	return &mailbox.Error{Kind: mailbox.Unavailable, Op: "change entry"}
+}
+
+// TestNoReleaseWithoutReservation: otherwise the name's next owner would inherit the scripts.
+func TestNoReleaseWithoutReservation(t *testing.T) {
+	s := newService(t)
+	mustDo(t, s, NewUser{Name: leaver})
+	addScripts(t, s)
+	s.Store = storeWithoutEntries{s.Store}
+	_, err := s.Do(t.Context(), RemoveUser{User: leaver})
+	if _, missing := s.Store.User(t.Context(), leaver); err == nil || missing != nil {
+		t.Errorf("got %v, and for the user: %v", err, missing)
+	}
+}
+
+// TestRefusedDomainGetsNoRights: a reserved name stops a renaming before its first step.
+func TestRefusedDomainGetsNoRights(t *testing.T) {
+	ctx := t.Context()
+	s := newService(t)
+	s.ScriptNodes = scriptsOn(map[string]bool{"n1": true})
+	mustDo(t, s, NewUser{Name: leaver})
+	mustDo(t, s, RemoveUser{User: leaver})
+	owner := mustDo(t, s, NewUser{Name: "ann@old.example"}).Account
+	inbox, err := s.Store.Lookup(ctx, owner, mailbox.Inbox)
+	if err == nil {
+		toDomain := mailbox.Grantee{Group: "@old.example"}
+		err = s.Store.ChangeRights(ctx, mailbox.RightsChange{Mailbox: inbox.ID, Owner: owner, To: toDomain, Add: mailbox.AllRights})
+	}
+	if err != nil {
+		t.Fatal(err)
+	}
+	_, refusal := s.Do(ctx, RenameDomain{User: "@old.example", To: "@example.org"})
+	acl, err := s.Store.ACL(ctx)
+	if !hasCode(refusal, CodeScriptsLeft) || len(acl.Grants) != 1 || err != nil {
+		t.Errorf("got %v, the rights %+v, %v", refusal, acl.Grants, err)
+	}
+}
+
 // A precededStore lets another request run before it writes a list.
 type precededStore struct {
 	auth.UserStore

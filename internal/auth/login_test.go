@@ -43,7 +43,7 @@ func TestLoginValue(t *testing.T) {
 	} {
 		for range 2 {
 			got, err := s.Authenticate(t.Context(), testRemote, c.sent)
-			if err != nil || !reflect.DeepEqual(got, c.want) {
+			if err != nil || !reflect.DeepEqual(got, c.want) || got.Bridged() {
 				t.Errorf("%s: got %+v, %v; want %+v", name, got, err, c.want)
 			}
 		}

@@ -87,6 +87,42 @@ func TestOrderOfMaildir(t *testing.T) {
 	}
 }
 
+// TestLinkedMessage: some servers and search tools keep messages as symbolic links.
+func TestLinkedMessage(t *testing.T) {
+	folder := t.TempDir()
+	writeFiles(t, folder, map[string]string{"cur/1.a:2,": "Subject: a\n\n", "tmp/b": "Subject: b\n\n"})
+	if err := os.Symlink("../tmp/b", filepath.Join(folder, "cur/2.b:2,")); err != nil {
+		t.Skip(err)
+	}
+	if got, _, err := importFrom(t, newMemStore(t), t.TempDir(), folder, Options{}); err != nil || got.Messages != 2 {
+		t.Errorf("got %+v, %v", got, err)
+	}
+}
+
+// TestMessageRenamedAfterSecondListing: the listing that has found one message is outdated for the next.
+func TestMessageRenamedAfterSecondListing(t *testing.T) {
+	source := openFiles(t, map[string]string{"cur/1.a:2,": "Subject: a\n\n", "cur/2.b:2,": "Subject: b\n\n"}, Options{})
+	markSeen := func(name string) {
+		path := filepath.Join(source.Path, name)
+		if err := os.Rename(path, path+"S"); err != nil {
+			t.Fatal(err)
+		}
+	}
+	markSeen("cur/1.a:2,")
+	read := 0
+	for item, err := range source.Folders[0].Items {
+		if err != nil || !item.Flags.Has(imap.FlagSeen) {
+			t.Fatalf("message %d: flags %v, %v", read, item.Flags.List(), err)
+		}
+		if read++; read == 1 {
+			markSeen("cur/2.b:2,")
+		}
+	}
+	if read != 2 {
+		t.Errorf("got %d messages, want 2", read)
+	}
+}
+
 func TestLargeMessageRenamedBeforeSecondReading(t *testing.T) {
 	source := openFiles(t, map[string]string{"cur/1.a:2,": emlText + "a\n\n" + strings.Repeat("x", maxInMemory)}, Options{})
 	read := 0

@@ -7,6 +7,7 @@ import (
 	"net/http"
 	"net/http/httptest"
 	"net/netip"
+	"slices"
 	"strings"
 	"testing"
 
@@ -105,6 +106,20 @@ func TestHTTPNeedsExplicitSuccess(t *testing.T) {
 		_, lookup := h.Lookup(t.Context(), "alice")
 		if got := [2]error{login, lookup}; got != want {
 			t.Errorf("%q: %v, want %v", body, got, want)
+		}
+	}
+}
+
+// TestHTTPAnswerHoldsForOneAddress: the service may decide by the address, so no cache may admit another.
+func TestHTTPAnswerHoldsForOneAddress(t *testing.T) {
+	h := NewHTTP(HTTPOptions{URL: "http://127.0.0.1/", LookupURL: "http://127.0.0.1/"})
+	h.client.Transport = roundTrip(func(*http.Request) (*http.Response, error) {
+		return &http.Response{StatusCode: http.StatusOK, Body: io.NopCloser(strings.NewReader(`{"success": true}`))}, nil
+	})
+	for password, want := range map[string][]netip.Prefix{"secret": {netip.MustParsePrefix("192.0.2.1/32")}, "": nil} {
+		e, err := h.Find(t.Context(), Login{User: "alice", Password: password, Remote: netip.MustParseAddr("192.0.2.1")})
+		if err != nil || !slices.Equal(e.From, want) {
+			t.Errorf("password %q: got the networks %v, want %v; %v", password, e.From, want, err)
 		}
 	}
 }

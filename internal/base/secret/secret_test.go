@@ -153,6 +153,10 @@ func TestSlowTrial(t *testing.T) {
 		if v.Replace(ctx, "old", nil) {
 			t.Error("replaced before the end of the trial")
 		}
+		s := &server{password: "old"}
+		if err := v.Use(t.Context(), s.logIn); err != nil || len(s.got) != 1 {
+			t.Errorf("a request during the trial has sent %q: %v", s.got, err)
+		}
 		v.Propose("old")
 		close(answer)
 		synctest.Wait()
