@@ -2,12 +2,25 @@ package source
 
 import (
 	"bytes"
+	"context"
 	"errors"
 	"net/netip"
 	"testing"
 
 	"github.com/starling-mail/starling/internal/frontend/admission"
 )
+
+// TestCancelledLookup: a caller who gives up is no fault of the source, but a timeout is.
+func TestCancelledLookup(t *testing.T) {
+	for cause, want := range map[error]uint64{context.Canceled: 0, context.DeadlineExceeded: 1} {
+		s, first, _, _ := newTestSet(t, new(bytes.Buffer))
+		first.err = cause
+		_, err := s.Ask(t.Context(), Login{User: "ann@example.org"}, nil)
+		if failures := s.o.Sources[0].stats().Errors; err == nil || failures != want {
+			t.Errorf("after %q: %v, and the source has %d errors", cause, err, failures)
+		}
+	}
+}
 
 // TestClientLeavesBeforeItsHash: that is no fault of the source, and a guess only after a refusal.
 func TestClientLeavesBeforeItsHash(t *testing.T) {

@@ -243,6 +243,7 @@ func (s *Source) record(user string, err error, took time.Duration) {
 			s.logInvalidDN(user, err)
 		}
 	case errors.Is(err, admission.ErrLeft): // the node has had no time for the hash
+	case errors.Is(err, context.Canceled): // the caller has left
 	case errors.Is(err, errEntry):
 		s.errors.Add(1)
 		if due, more := s.faults.Due("entry"); due {
