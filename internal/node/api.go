@@ -4,6 +4,7 @@ import (
 	"context"
 	"crypto/tls"
 	"net"
+	"time"
 
 	"github.com/starling-mail/starling/internal/admin/httpapi"
 	"github.com/starling-mail/starling/internal/config"
@@ -12,6 +13,9 @@ import (
 
 // protocolAPI is the protocol of the listener for control panels and scripts.
 const protocolAPI = "api"
+
+// apiGrace lets a change finish at a stop, so that a rolling restart leaves no account half made.
+const apiGrace = 2 * time.Second
 
 // serveAPI answers requests until ctx ends.
 func (s *Server) serveAPI(ctx context.Context, ln net.Listener) error {
@@ -22,6 +26,7 @@ func (s *Server) serveAPI(ctx context.Context, ln net.Listener) error {
 	handler := httpapi.NewHandler(httpapi.Options{Admin: s.admin, Tokens: s.apiTokens, Log: s.log})
 	limits := httpLimits{protocol: protocolAPI, connections: c.MaxConnections, timeout: c.Timeout}
 	limits.answerDelay = director.UserExpiry // a drain may wait
+	limits.grace = apiGrace
 	return s.serveHTTP(ctx, ln, handler, limits)
 }
 

@@ -127,10 +127,13 @@ type httpLimits struct {
 	connections int
 	timeout     time.Duration
 	answerDelay time.Duration // is added to the timeout of answers
+	grace       time.Duration // for the requests that run when the node stops
 }
 
 // serveHTTP answers requests until ctx ends.
-func (n *Node) serveHTTP(ctx context.Context, ln net.Listener, h http.Handler, l httpLimits) error {
+func (n *base) serveHTTP(ctx context.Context, ln net.Listener, h http.Handler, l httpLimits) error {
+	requests, endRequests := context.WithCancel(context.WithoutCancel(ctx))
+	defer endRequests()
 	srv := &http.Server{
 		Handler:        h,
 		ReadTimeout:    l.timeout,
@@ -139,9 +142,15 @@ func (n *Node) serveHTTP(ctx context.Context, ln net.Listener, h http.Handler, l
 		MaxHeaderBytes: 16 << 10,
 		ErrorLog:       stdlog.New(debugLines{n.log, l.protocol}, "", 0),
 		ConnState:      frontend.TrackHTTP,
-		BaseContext:    func(net.Listener) context.Context { return ctx },
+		BaseContext:    func(net.Listener) context.Context { return requests },
 	}
-	defer context.AfterFunc(ctx, func() { srv.Close() })()
+	defer context.AfterFunc(ctx, func() {
+		defer endRequests()
+		defer srv.Close()
+		grace, cancel := context.WithTimeout(requests, l.grace)
+		defer cancel()
+		_ = srv.Shutdown(grace) // Close ends the rest
+	})()
 	ln = frontend.HTTP(ln, l.protocol, frontend.Options{
 		Public:   true,
 		Limits:   frontend.Limits{Connections: l.connections},
@@ -151,6 +160,7 @@ func (n *Node) serveHTTP(ctx context.Context, ln net.Listener, h http.Handler, l
 	if err := srv.Serve(ln); !errors.Is(err, http.ErrServerClosed) {
 		return err
 	}
+	<-requests.Done()
 	return nil
 }
 
