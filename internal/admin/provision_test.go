@@ -219,11 +219,12 @@ func TestNewNames(t *testing.T) {
 		t.Fatal(err)
 	}
 	p := s.Provisioner()
-	addTarget(t, s, stayer, "help@example.org")
+	addTarget(t, s, stayer, "help@example.org", "ceo@müller.example", "cfo@xn--mller-kva.example")
 	mustDo(t, s, NewUser{Name: "root@example.org", Admin: true})
 	ann := addTarget(t, s, leaver, "*@example.org")
 	for name, want := range map[string]string{
 		"Bob@example.org": "name_taken", "help@example.org": "name_taken", "bob+bank@example.org": "name_taken", "help+x@example.org": "name_taken",
+		"ceo@xn--mller-kva.example": "name_taken", "cfo+x@müller.example": "name_taken",
 		"root@example.org": "protected", "shared@new.example": "protected", "shared+team@example.org": "protected",
 		"a/b@example.org": "invalid", "a／b@example.org": "invalid", "a?@example.org": "invalid", "*@new.example": "invalid",
 		".a@example.org": "invalid", "a@../b": "invalid", "": "invalid", "a<b@example.org": "invalid",
@@ -238,7 +239,7 @@ func TestNewNames(t *testing.T) {
 			}
 		}
 	}
-	aliases := []string{"*@example.org", "ann+bank@example.org"}
+	aliases := []string{"*@example.org", "ann+bank@example.org", "ann@müller.example", "ann@xn--mller-kva.example"}
 	a, err := p.Change(t.Context(), ann, Settings{Aliases: &aliases})
 	if err != nil || !slices.Equal(a.Aliases, aliases) {
 		t.Errorf("a present catch-all, and a part of the own mail: got %v, %v", a.Aliases, err)

@@ -7,6 +7,7 @@ import (
 	"strings"
 
 	"github.com/starling-mail/starling/internal/auth"
+	"github.com/starling-mail/starling/internal/lmtp"
 	"github.com/starling-mail/starling/internal/mailstore/sharing"
 	"github.com/starling-mail/starling/mailbox"
 )
@@ -129,6 +130,25 @@ func (p Provisioner) checkAvailable(ctx context.Context, u mailbox.User, name st
 			return err
 		}
 		if err := p.checkNoSource(ctx, form.Name); err != nil {
+			return err
+		}
+		if err := p.checkOtherSpelling(ctx, u, form.Name); err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+// checkOtherSpelling is checkUntaken for the other spelling of an international domain, whose user gets
+// the mail for both.
+func (p Provisioner) checkOtherSpelling(ctx context.Context, u mailbox.User, name string) error {
+	local, domain, _ := strings.CutLast(name, "@")
+	for _, spelling := range lmtp.DomainSpellings(domain) {
+		other := local + "@" + spelling
+		if other == name || slices.Contains(namesOf(u), other) {
+			continue
+		}
+		if err := p.checkUntaken(ctx, u, other); err != nil {
 			return err
 		}
 	}

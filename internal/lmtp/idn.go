@@ -24,7 +24,7 @@ func otherSpellings(candidates []auth.Recipient) (lists [][]auth.Recipient) {
 	if !hasDomain {
 		return nil
 	}
-	for _, spelling := range domainSpellings(domain) {
+	for _, spelling := range DomainSpellings(domain) {
 		if spelling == domain {
 			continue
 		}
@@ -39,8 +39,8 @@ func otherSpellings(candidates []auth.Recipient) (lists [][]auth.Recipient) {
 	return lists
 }
 
-// domainSpellings returns both spellings of a valid international domain, and otherwise nil.
-func domainSpellings(domain string) []string {
+// DomainSpellings returns both spellings of a valid international domain, and otherwise nil.
+func DomainSpellings(domain string) []string {
 	ascii, err := idna.Lookup.ToASCII(domain)
 	if err != nil {
 		return nil
