@@ -120,3 +120,21 @@ func TestQueriesOfGuestList(t *testing.T) {
 		t.Errorf("queries for few and for many folders: %v", queries)
 	}
 }
+
+// TestQueriesForHiddenMailbox: the time of the answer must not reveal that a mailbox exists.
+func TestQueriesForHiddenMailbox(t *testing.T) {
+	onLateNodes(t, func(t *testing.T, n *lateNode) {
+		n.setRights("alice", "bob", mailbox.AllRights)
+		n.fallBehind()
+		n.ok(n.login("alice x"), "CREATE Hidden")
+		bob := n.login("bob x")
+		queries := func(name string) int {
+			n.takeCalls()
+			n.run(bob, `STATUS "Other Users/alice/`+name+`" (MESSAGES)`)
+			return confirmations(n.takeCalls())
+		}
+		if hidden, missing := queries("Hidden"), queries("Missing"); hidden != missing {
+			t.Errorf("%d queries for a hidden mailbox, %d for a missing one", hidden, missing)
+		}
+	})
+}

@@ -33,6 +33,7 @@ type lateNode struct {
 	t        *testing.T
 	isShared bool
 	admin    mailstore.Store // for changes by others
+	server   *imapserver.Server
 	watcher  *sharing.Watcher
 	listener *imaptest.Listener
 	accounts map[string]mailbox.AccountID
@@ -45,10 +46,9 @@ type lateNode struct {
 func startLateNode(t *testing.T, isShared bool) *lateNode {
 	n := &lateNode{t: t, isShared: isShared, listener: imaptest.NewListener(), accounts: make(map[string]mailbox.AccountID)}
 	bus := eventbus.New(eventbus.Options{Log: zerolog.Nop()})
-	var server *imapserver.Server
 	publish := func(events []mailbox.Event) {
 		if !isShared {
-			server.MarkUsers(events)
+			n.server.MarkUsers(events)
 			n.watcher.OnEvents(events)
 		}
 		bus.Publish(slices.DeleteFunc(slices.Clone(events), func(e mailbox.Event) bool { return !e.ConcernsMessages() }))
@@ -69,6 +69,7 @@ func startLateNode(t *testing.T, isShared bool) *lateNode {
 		Log:         zerolog.Nop(),
 	})
 	n.must(err)
+	n.server = server
 	go server.Serve(context.Background(), n.listener, imapserver.ListenerOptions{PlaintextAuth: imapserver.PlaintextAlways})
 	t.Cleanup(func() {
 		n.must(server.Shutdown(context.Background()))

@@ -8,6 +8,7 @@ import (
 	"testing/synctest"
 	"time"
 
+	"github.com/starling-mail/starling/imapserver"
 	"github.com/starling-mail/starling/mailbox"
 )
 
@@ -255,6 +256,23 @@ func TestByeNamesTheRevocation(t *testing.T) {
 			}
 		})
 	}
+}
+
+// TestKickEndsDownload: the store knows nothing of this revocation.
+func TestKickEndsDownload(t *testing.T) {
+	onLateNodes(t, func(t *testing.T, n *lateNode) {
+		n.deliver("bob", strings.Repeat("large\r\n", 20_000))
+		n.deliver("bob", secret)
+		c := n.login("bob x")
+		n.ok(c, "SELECT Work")
+		c.SetStuck(true)
+		n.run(c, "FETCH 2:3 BODY.PEEK[]")
+		n.server.Disconnect(imapserver.Selection{User: "bob"})
+		c.SetStuck(false)
+		if got := n.send(c, ""); strings.Contains(got, secret) || !c.Closed() {
+			t.Errorf("the answer ends with %q", got[max(len(got)-100, 0):])
+		}
+	})
 }
 
 // TestHarmlessChangesEndNoSession includes a rehash, also one that follows another.
