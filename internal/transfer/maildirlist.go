@@ -76,8 +76,8 @@ func (root sourceRoot) listMaildir(path string, uids map[string]imap.UID) (files
 	})
 	// If cur and new both contain a file with the same base name, the two messages would have the
 	// same UID. Only one of the messages keeps this UID.
-	for i := 1; i < len(files); i++ {
-		if files[i].uid != 0 && files[i].uid == files[i-1].uid {
+	for i := len(files) - 1; i > 0; i-- { // backwards, so that the file before still has its UID
+		if files[i].uid == files[i-1].uid {
 			files[i].uid = 0
 		}
 	}

@@ -69,6 +69,7 @@ func TestMaildirInUse(t *testing.T) {
 func TestOrderOfMaildir(t *testing.T) {
 	for names, want := range map[string]string{
 		"cur/a:2, new/b cur/x:2, new/y cur/y:2,S": "3 new/y | 5 cur/x:2, | 10 cur/y:2,S | 11 cur/a:2, | 12 new/b",
+		"new/y cur/y:2,F cur/y:2,S cur/x:2,":      "3 new/y | 5 cur/x:2, | 10 cur/y:2,F | 11 cur/y:2,S",
 		"new/x cur/x:2,S":                         "5 new/x | 10 cur/x:2,S",
 	} {
 		files := map[string]string{uidListFile: "3 V7 N10\n3 :y\n5 :x\n"}
