@@ -14,7 +14,7 @@ import (
 // protocolAPI is the protocol of the listener for control panels and scripts.
 const protocolAPI = "api"
 
-// apiGrace lets a change finish at a stop, so that a rolling restart leaves no account half made.
+// apiGrace is the time that running requests get at a stop. With shards, a change has several writes.
 const apiGrace = 2 * time.Second
 
 // serveAPI answers requests until ctx ends.

@@ -93,7 +93,7 @@ func TestLinkedMessage(t *testing.T) {
 	folder := t.TempDir()
 	writeFiles(t, folder, map[string]string{"cur/1.a:2,": "Subject: a\n\n", "tmp/b": "Subject: b\n\n"})
 	if err := os.Symlink("../tmp/b", filepath.Join(folder, "cur/2.b:2,")); err != nil {
-		t.Skip(err)
+		t.Fatal(err)
 	}
 	if got, _, err := importFrom(t, newMemStore(t), t.TempDir(), folder, Options{}); err != nil || got.Messages != 2 {
 		t.Errorf("got %+v, %v", got, err)
