@@ -172,7 +172,7 @@ has the exit codes of sysexits.h; the help of probe and check-upstream lists the
 		a.userCommand(), a.authCommand(), a.whoCommand(), a.traceCommand(), a.kickCommand(), a.eventsCommand())
 	addGroup(root, "mail", "Mail in the built-in store:",
 		a.mailCommand(), a.deliverCommand(), a.importCommand(), a.exportCommand(), a.indexCommand(),
-		a.quotaCommand(), a.aclCommand(), a.mailboxCommand())
+		a.quotaCommand(), a.sieveCommand(), a.aclCommand(), a.mailboxCommand())
 	addGroup(root, "store", "The built-in store and its backups:",
 		a.backupCommand(), a.checkStoreCommand(), a.resumeCleanupCommand(), a.storeFormatCommand(), a.accountCommand())
 	addGroup(root, "cluster", "Cluster:",

@@ -87,9 +87,8 @@ An existing configuration is kept if it has the same names, data directory and c
 	cmd.MarkFlagsMutuallyExclusive("acme", "key")
 	cmd.Flags().BoolVar(&o.Console, "console", false,
 		"turn on the web console, on port 8443 (default: ask on a terminal)")
-	cmd.Flags().BoolVar(&o.Sieve, "sieve", false, "let Dovecot on this machine filter mail (Sieve), and serve ManageSieve and POP3")
-	cmd.Flags().StringVar(&o.Scripts, "scripts", setup.DefaultScripts, "with --sieve: `directory` of the filters, which several nodes can share")
-	cmd.Flags().StringVar(&o.Dovecot, "dovecot", "/etc/dovecot/dovecot.conf", "with --sieve: `file` of Dovecot's configuration")
+	cmd.Flags().BoolVar(&o.Sieve, "sieve", false, "file spam into Junk, let filters send mail, and serve ManageSieve and POP3")
+
 	cmd.Flags().BoolVar(&o.Replace, "yes", false, "replace an existing configuration without asking")
 	cmd.Flags().AddFlagSet(proxyFlags)
 	annotateFlags(cmd, explicitFalse, "console") // it answers the question

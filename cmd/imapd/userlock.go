@@ -28,6 +28,7 @@ Only "imapd user enable" lifts the lock. A new password or an import does not.`,
 				a.warn(args[0] + " had no account yet, and now has a locked one: check the spelling")
 			}
 			a.warnAfterLock(args[0])
+			a.warnOfRedirects(args[0])
 			return a.tellLoggedOut(args[0])
 		},
 	}

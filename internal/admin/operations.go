@@ -40,6 +40,9 @@ var operations = []handler{
 	answers[Origin]("GET /v1/users/{user}/origin", ""),
 	answers[LeftScripts]("POST /v1/left-scripts", ""), // a part of other commands
 
+	answers[GetScripts]("GET /v1/users/{user}/sieve", ""),
+	answers[ChangeScripts]("POST /v1/users/{user}/sieve", "sieve"),
+
 	answers[ListGrants]("GET /v1/grants", ""),
 	answers[CheckGrant]("POST /v1/grants/{user}/check", ""),
 	answers[GetAccessToken]("POST /v1/grants/{user}/token", "check-upstream"),

@@ -48,6 +48,8 @@ type Config struct {
 	Auth Auth `toml:"auth"`
 	// These settings apply to mail that an MTA delivers to an `lmtp` listener.
 	LMTP LMTP `toml:"lmtp"`
+	// These settings apply to the Sieve scripts of the built-in store.
+	Sieve Sieve `toml:"sieve"`
 	// These settings apply to `sasl` listeners, through which an MTA verifies passwords. See
 	// docs/guides/postfix.md.
 	SASL SASL `toml:"sasl"`

@@ -314,11 +314,6 @@ type Proxy struct {
 	// The users who stay in the built-in store even though a backend's patterns match them. The
 	// patterns have the same form as in `upstream.users`.
 	Local []string `toml:"local" reload:"yes" empty:"widens"`
-	// The POP3 server for users of the built-in store, as `host:port`. A Dovecot next to Starling
-	// can provide it. See docs/guides/sieve.md.
-	POP3 string `toml:"pop3" reload:"yes"`
-	// The ManageSieve server for users of the built-in store, as `host:port`.
-	ManageSieve string `toml:"managesieve" reload:"yes"`
 	// The submission server for users of the built-in store, as `host:port`.
 	Submission string `toml:"submission" reload:"yes"`
 	// Which of the services `pop3`, `managesieve` and `submission` expect a PROXY header with each
@@ -397,7 +392,17 @@ func (c *Config) Upstream(name string) int {
 
 // relays reports whether clients of a protocol can be passed to a server.
 func (c *Config) relays(protocol string) bool {
-	return c.Proxy.Service(protocol) != "" || slices.ContainsFunc(c.Upstreams, func(u Upstream) bool { return u.Service(protocol) != "" })
+	return c.StoreServes(protocol) || c.Proxy.Service(protocol) != "" || c.BackendServes(protocol)
+}
+
+// BackendServes reports whether a backend has a service.
+func (c *Config) BackendServes(protocol string) bool {
+	return slices.ContainsFunc(c.Upstreams, func(u Upstream) bool { return u.Service(protocol) != "" })
+}
+
+// StoreServes reports whether the built-in store has a service itself.
+func (c *Config) StoreServes(protocol string) bool {
+	return c.Store.Kind != StoreNone && (protocol == ProtocolPOP3 || protocol == ProtocolPOP3S || protocol == ProtocolManageSieve)
 }
 
 // Service returns the address of a service for the users of the backend: host:port, :port for the
@@ -408,7 +413,7 @@ func (u *Upstream) Service(protocol string) string {
 
 // Service returns the address of a service for local users, or nothing.
 func (p *Proxy) Service(protocol string) string {
-	return service(protocol, p.POP3, p.ManageSieve, p.Submission)
+	return service(protocol, "", "", p.Submission)
 }
 
 func service(protocol, pop3, managesieve, submission string) string {

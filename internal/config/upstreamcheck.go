@@ -114,10 +114,9 @@ func (d *decoder) checkUpstreams(c *Config) {
 		u.LMTP = u.withoutPoolHost(u.LMTP)
 		u.POP3 = u.withoutPoolHost(u.POP3)
 	}
-	d.checkProxyService("proxy.pop3", c.Proxy.POP3)
-	d.checkProxyService("proxy.managesieve", c.Proxy.ManageSieve)
+	d.checkProxyService("sieve.smtp", c.Sieve.SMTP)
 	d.checkProxyService("proxy.submission", c.Proxy.Submission)
-	d.checkChoices("proxy.send_proxy", c.Proxy.SendProxy, ProtocolPOP3, ProtocolManageSieve, ProtocolSubmission)
+	d.checkChoices("proxy.send_proxy", c.Proxy.SendProxy, ProtocolSubmission)
 	d.checkDirector(c)
 	d.ascending("proxy.poll_min", c.Proxy.PollMin, "proxy.poll_max", c.Proxy.PollMax)
 	if c.Store.Kind == StoreNone {

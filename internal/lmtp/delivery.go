@@ -15,6 +15,7 @@ import (
 	"github.com/starling-mail/starling/internal/auth"
 	"github.com/starling-mail/starling/internal/frontend/gate"
 	"github.com/starling-mail/starling/internal/mailstore"
+	"github.com/starling-mail/starling/internal/sieve"
 	"github.com/starling-mail/starling/mailbox"
 )
 
@@ -207,6 +208,15 @@ func (m *mail) replace(next mailstore.Draft) {
 // deliver stores m in a mailbox of one recipient. After the last one, call m.replace(nil).
 func (s *Server) deliver(ctx context.Context, m *mail, to recipient) error {
 	header := m.trace.header(to.address)
+	result, err := s.filter(ctx, m, to, header)
+	if err != nil {
+		return &mailbox.Error{Kind: mailbox.Unavailable, Op: "filter", Err: err}
+	}
+	return s.carryOut(ctx, m, to, header, result)
+}
+
+// store appends the copies. After an error, nothing is stored.
+func (s *Server) store(ctx context.Context, m *mail, to recipient, header string, copies []sieve.Copy) error {
 	r := io.MultiReader(strings.NewReader(header), m.spool.Reader())
 	if m.several {
 		r = mailstore.RecipientCopy{Reader: r, Own: len(header), Previous: m.previous}
@@ -220,16 +230,40 @@ func (s *Server) deliver(ctx context.Context, m *mail, to recipient) error {
 		return err
 	}
 	m.replace(draft)
-	box, err := s.target(ctx, to)
+	filings, err := s.filings(ctx, to, copies)
 	if err != nil {
 		return err
 	}
-	appended, err := s.o.Store.Append(ctx, box.ID, []mailstore.Incoming{{Draft: draft, Delivery: true}})
+	err = s.file(ctx, m, to, draft, filings[0])
+	// A keyword that the mailbox cannot take, or another owner's quota, would fail each retry too.
+	kind, chosen := mailbox.KindOf(err), len(copies) > 1 || copies[0].Mailbox != "" || copies[0].Flags != nil
+	if chosen && (kind == mailbox.Limit || kind == mailbox.Cannot || kind == mailbox.OverQuota && filings[0].shared) {
+		s.o.Log.Info().Err(err).Str("user", to.User.Name).Str("mailbox", filings[0].box.Name).Msg("a filter's copy goes to INBOX")
+		var plain filing
+		if plain.box, err = s.inbox(ctx, to); err == nil {
+			err = s.file(ctx, m, to, draft, plain)
+		}
+	}
+	if err != nil {
+		return err
+	}
+	for _, f := range filings[1:] { // the mail is safe, and a retry would double it
+		if err := s.file(ctx, m, to, draft, f); err != nil {
+			s.o.Log.Warn().Err(err).Str("user", to.User.Name).Str("mailbox", f.box.Name).Msg("further copy not stored")
+		}
+	}
+	return nil
+}
+
+// file stores one copy.
+func (s *Server) file(ctx context.Context, m *mail, to recipient, draft mailstore.Draft, f filing) error {
+	box, incoming := f.box, []mailstore.Incoming{{Draft: draft, Flags: f.flags, Delivery: true}}
+	appended, err := s.o.Store.Append(ctx, box.ID, incoming)
 	if mailbox.KindOf(err) == mailbox.NonExistent && box.Name != mailbox.Inbox {
 		// The mailbox was deleted after target had found it: use INBOX instead.
 		box, err = s.inbox(ctx, to)
 		if err == nil {
-			appended, err = s.o.Store.Append(ctx, box.ID, []mailstore.Incoming{{Draft: draft, Delivery: true}})
+			appended, err = s.o.Store.Append(ctx, box.ID, incoming)
 		}
 	}
 	if err != nil {

@@ -81,6 +81,9 @@ type Options struct {
 	// IgnoreDetail delivers mail for user+detail to INBOX. Otherwise such mail goes to the mailbox
 	// with the name of the detail, if the mailbox exists. A delivery never creates a mailbox.
 	IgnoreDetail bool
+	// Filters has the Sieve scripts. Nil: mail is not filtered.
+	Filters FilterStore
+	Sieve   Sieve
 	// Find replaces Store.User, see mailstore.Accounts.Recipient. Nil: Store.User is used.
 	Find func(ctx context.Context, name string) (mailstore.Recipient, error)
 	// MayPost reports whether a mailbox accepts mail for an address with a detail. If not, the mail

@@ -2,7 +2,6 @@ package migration
 
 import (
 	"context"
-	"errors"
 	"fmt"
 	"sync"
 	"time"
@@ -49,10 +48,8 @@ func (r *run) activeScript(ctx context.Context, side placement.Side, a account) 
 	switch {
 	case a.remote != nil:
 		login = a.remote.Auth
-	case r.Config.Proxy.ManageSieve == "":
+	default: // the sketch does not ask the store
 		return "", nil
-	case r.Master.User == "":
-		return "", errors.New("the built-in store needs --master-user with the name of an administrator")
 	}
 	if err := r.sieveFailures.lasting(side.Address); err != nil {
 		return "", err

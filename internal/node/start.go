@@ -48,6 +48,9 @@ func Start(ctx context.Context, c *config.Config, o Options) (_ *Server, err err
 		}
 	}()
 
+	if err := checkSieve(c); err != nil {
+		return nil, err
+	}
 	b := newBase(c, o.Log)
 	b.ownListeners = o.Listeners
 	if o.Shared != nil { // the nodes have one data directory, and would disturb each other's writes

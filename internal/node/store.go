@@ -78,6 +78,7 @@ func newStoreStage(b *base, c *config.Config, open func() (localStore, error)) (
 		Log:     b.log,
 
 		AtConnectionLimit: b.frontends.CheckUser,
+		Builtin:           n.dialBuiltin,
 	})
 	n.grants = n.proxy.Grants()
 	n.push = n.newPush(c)

@@ -3,6 +3,7 @@ package proxy
 import (
 	"cmp"
 	"context"
+	"net"
 	"slices"
 	"strings"
 
@@ -35,7 +36,9 @@ type Options struct {
 	// AtConnectionLimit is called if a backend refuses a relayed login because the account has too
 	// many connections. It must not block, and may be nil.
 	AtConnectionLimit func(mailbox.AccountID)
-	Log               zerolog.Logger
+	// Builtin connects a verified local user to POP3 or ManageSieve of this node.
+	Builtin func(pop3 bool, login auth.Login) net.Conn
+	Log     zerolog.Logger
 }
 
 // A Director chooses the servers of pools; see [director.Director].

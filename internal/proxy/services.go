@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"net"
 	"net/netip"
 	"slices"
 
@@ -73,6 +74,9 @@ func (p *Proxy) connectLocal(
 	credentials := imapclient.SASLPlain(c.Identity, c.User, c.Password)
 	if c.Mechanism != "" {
 		credentials = token(c.User, c)
+	}
+	if t.Address == "builtin" { // it gets the verified account, and needs no secret
+		credentials = imapclient.SASLPlain("", "user", "verified")
 	}
 	t.Login = login
 	t.Mechanism, t.Initial, _ = credentials.SASL() // cannot fail: they are in SASL form already
@@ -215,6 +219,13 @@ func (p *Proxy) target(u *config.Upstream, protocol string, s Server) (*passthro
 // localTarget returns a passthrough service of the local users, without a user.
 func (p *Proxy) localTarget(protocol string) (*passthrough.Target, error) {
 	c := p.o.Config()
+	if name := configNames[protocol]; c.StoreServes(name) && p.o.Builtin != nil {
+		t := &passthrough.Target{Address: "builtin"}
+		t.Dial = func(context.Context) (net.Conn, string, error) {
+			return p.o.Builtin(name == config.ProtocolPOP3, t.Login), "", nil
+		}
+		return t, nil
+	}
 	s, err := localServer(c, protocol)
 	if err != nil {
 		return nil, err
@@ -226,7 +237,9 @@ func (p *Proxy) localTarget(protocol string) (*passthrough.Target, error) {
 // be dead. A server that a lookup has named is listed after the first successful login there.
 func (p *Proxy) Servers(service passthrough.Service) (list []*passthrough.Target) {
 	protocol, c := Protocol(service), p.o.Config()
-	if t, err := p.localTarget(protocol); err == nil {
+	// The store takes no features away from the users of backends. Its own users learn theirs after the login.
+	name := configNames[protocol]
+	if t, err := p.localTarget(protocol); err == nil && !(c.StoreServes(name) && c.BackendServes(name)) {
 		list = append(list, t)
 	}
 	for i := range c.Upstreams {

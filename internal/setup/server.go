@@ -30,11 +30,6 @@ func (s *setup) setUpServer() (Result, error) {
 	_, err := user.Lookup(PackagedUser)
 	s.HasUser = s.Installed || err == nil
 	s.inspectCertificate()
-	if s.Sieve { // without a suitable Dovecot, fail before anything is written
-		if _, err := dovecotTemplate(); err != nil {
-			return Result{}, err
-		}
-	}
 	var conf, steps bytes.Buffer
 	if err := errors.Join(display.Fill(&conf, setupConfig, s), display.Fill(&steps, setupText, s)); err != nil {
 		return Result{}, err
@@ -83,7 +78,7 @@ func (s *setup) matchesConfig(file string) bool {
 	if err != nil || len(c.TLS.Certificates) == 0 {
 		return false
 	}
-	if s.Sieve && (!c.Auth.AdminLogin || c.IMAP.PlaintextAuth == config.PlaintextNever) {
+	if s.Sieve && c.Sieve.Before == "" {
 		return false
 	}
 	if s.Console && c.Console.Listen == "" {
