@@ -4,7 +4,6 @@ import (
 	"cmp"
 	"crypto/sha256"
 	"fmt"
-	"io"
 	"slices"
 	"strconv"
 	"strings"
@@ -23,55 +22,6 @@ const (
 	maxRedirects = 4
 	maxIncludes  = 10 // levels
 )
-
-// A Host answers the questions of a script. Its errors end the run, and are returned unchanged.
-type Host interface {
-	MailboxExists(name string) (bool, error)
-	Seen(key string) (bool, error)
-	Script(name string, global bool) (*Script, error) // nil: there is none
-}
-
-// A Mail is what a script sees.
-type Mail struct {
-	Header         []byte
-	Text           io.ReaderAt // the whole message; only tests of the body read it
-	Size           int64
-	From, To, User string
-	Delimiter      string
-	Now            time.Time
-	Host           Host
-}
-
-// A Result has the actions of a script. Without any, the mail is discarded.
-type Result struct {
-	Copies    []Copy
-	Redirects []string
-	Rejection *string
-	Vacation  *Vacation
-	Seen      []Seen
-}
-
-// A Copy is to be stored in a mailbox.
-type Copy struct {
-	Mailbox, Use string // the mailbox of keep is ""
-	Written      string // the mailbox before variables are replaced
-	Flags        []string
-	Create       bool
-}
-
-// A Vacation is a request for a reply. The caller decides whether the sender is due one (RFC 5230 §4.5).
-type Vacation struct {
-	Seen
-	Subject, From, Text string
-	Addresses           []string
-	MIME                bool
-}
-
-// A Seen is something to remember for a time.
-type Seen struct {
-	Key string
-	For time.Duration
-}
 
 type run struct {
 	Mail

@@ -1,0 +1,3 @@
+package main
+
+func (trialHost) HasSpecialUse(string, string) (bool, error) { return true, nil }
