@@ -1,17 +1,18 @@
 // Package builtin serves ManageSieve and POP3 for users of the built-in store. Package passthrough has
-// verified the login, and reaches this package through a pipe, as it would reach a server.
+// verified and answered the login.
 package builtin
 
 import (
 	"bufio"
 	"context"
 	"fmt"
-	"net"
+	"io"
 	"strings"
 
 	"github.com/rs/zerolog"
 
 	"github.com/starling-mail/starling/internal/mailstore"
+	"github.com/starling-mail/starling/internal/sieve"
 	"github.com/starling-mail/starling/mailbox"
 )
 
@@ -19,9 +20,8 @@ import (
 type Options struct {
 	Store   mailstore.Mail
 	Account mailbox.AccountID
-	POP3    bool
-	Sends   bool        // scripts may redirect and reply
-	Valid   func() bool // asks the store whether the login still holds
+	Sends   bool                        // scripts may redirect and reply
+	Confirm func(context.Context) error // asks the store whether the login still holds
 	Log     zerolog.Logger
 }
 
@@ -34,21 +34,61 @@ type session struct {
 	w       *bufio.Writer
 }
 
-// Dial returns a connection to a new session.
-func Dial(o Options) net.Conn {
-	client, server := net.Pipe()
-	s := &session{o, context.Background(), o.Store, o.Account, bufio.NewReaderSize(server, 8<<10), bufio.NewWriter(server)}
-	go func() {
-		defer server.Close()
-		defer s.w.Flush()
-		if o.POP3 {
-			s.servePOP3()
-		} else {
-			s.serveSieve()
-		}
-	}()
-	return client
+// A POP3 is a session of POP3.
+type POP3 struct{ drop maildrop }
+
+// OpenPOP3 lists INBOX.
+func OpenPOP3(ctx context.Context, o Options) (*POP3, error) {
+	p := &POP3{maildrop{session: &session{Options: o, ctx: ctx, store: o.Store, account: o.Account}}}
+	return p, p.drop.open()
 }
+
+// Serve implements passthrough.LocalSession.
+func (p *POP3) Serve(ctx context.Context, conn io.ReadWriter) error {
+	d := &p.drop
+	d.begin(ctx, conn)
+	defer d.w.Flush()
+	for line, ok := d.line(); ok; line, ok = d.line() {
+		words := append(strings.Fields(strings.ToUpper(line)), "", "", "")
+		if err := d.command(words[0], words[1], words[2]); err != nil {
+			d.say("-ERR [SYS/TEMP] The store is unavailable")
+			return err
+		}
+		if words[0] == "QUIT" {
+			return nil
+		}
+	}
+	return io.EOF
+}
+
+// A Sieve is a session of ManageSieve.
+type Sieve struct{ session }
+
+// OpenSieve returns a new session.
+func OpenSieve(o Options) *Sieve {
+	return &Sieve{session{Options: o, store: o.Store, account: o.Account}}
+}
+
+// SieveCapabilities returns the capabilities before the login.
+func SieveCapabilities() []string {
+	return []string{`"SIEVE" ` + quote(strings.Join(sieve.Extensions, " ")), `"VERSION" "1.0"`}
+}
+
+// Serve implements passthrough.LocalSession.
+func (s *Sieve) Serve(ctx context.Context, conn io.ReadWriter) error {
+	s.begin(ctx, conn)
+	s.serveSieve()
+	return s.w.Flush()
+}
+
+func (s *session) begin(ctx context.Context, conn io.ReadWriter) {
+	s.ctx = ctx
+	s.r = bufio.NewReaderSize(conn, 8<<10)
+	s.w = bufio.NewWriter(conn)
+}
+
+// Valid reports whether the login still holds.
+func (s *session) Valid() bool { return s.Confirm(s.ctx) == nil }
 
 func (s *session) say(format string, args ...any) { fmt.Fprintf(s.w, format+"\r\n", args...) }
 

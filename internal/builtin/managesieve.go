@@ -48,8 +48,6 @@ func (s *session) capabilities() {
 }
 
 func (s *session) serveSieve() {
-	s.capabilities()
-	s.say("OK")
 	for words, ok := s.words(); ok; words, ok = s.words() {
 		if len(words) == 0 {
 			continue

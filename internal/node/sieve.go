@@ -3,14 +3,10 @@ package node
 import (
 	"context"
 	"fmt"
-	"net"
 	"os"
 	"path/filepath"
 	"strings"
 
-	"github.com/starling-mail/starling/internal/auth"
-	"github.com/starling-mail/starling/internal/auth/logincheck"
-	"github.com/starling-mail/starling/internal/builtin"
 	"github.com/starling-mail/starling/internal/config"
 	"github.com/starling-mail/starling/internal/filters"
 	"github.com/starling-mail/starling/internal/mailstore"
@@ -28,26 +24,6 @@ func checkSieve(c *config.Config) error {
 	}
 	_, err := filters.Site(c.Sieve.Before)
 	return atKey("sieve.before", err)
-}
-
-// dialBuiltin implements proxy.Options.Builtin.
-func (n *storeStage) dialBuiltin(pop3 bool, login auth.Login) net.Conn {
-	login.Admin = false
-	log := n.log.With().Str("user", login.Name)
-	if login.Agent != nil {
-		log = log.Str("authcid", login.Agent.Name)
-	}
-	if login.AppPassword != nil {
-		log = log.Str("app_password", login.AppPassword.Name)
-	}
-	valid := func() bool {
-		ctx := context.Background()
-		u, err := n.local.User(ctx, login.Name)
-		return logincheck.Compare(ctx, n.local, &login, func(hash string) bool { return hash == login.Hash }, u, err) == logincheck.Valid
-	}
-	return builtin.Dial(builtin.Options{
-		Store: n.local, Account: login.Account, POP3: pop3, Sends: n.config.Load().Sieve.SMTP != "", Valid: valid, Log: log.Logger(),
-	})
 }
 
 // sharedMailbox implements lmtp.Sieve.Shared.

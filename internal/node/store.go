@@ -78,7 +78,7 @@ func newStoreStage(b *base, c *config.Config, open func() (localStore, error)) (
 		Log:     b.log,
 
 		AtConnectionLimit: b.frontends.CheckUser,
-		Builtin:           n.dialBuiltin,
+		LocalService:      n.localService,
 	})
 	n.grants = n.proxy.Grants()
 	n.push = n.newPush(c)

@@ -3,7 +3,6 @@ package proxy
 import (
 	"cmp"
 	"context"
-	"net"
 	"slices"
 	"strings"
 
@@ -17,6 +16,7 @@ import (
 	"github.com/starling-mail/starling/internal/proxy/director"
 	"github.com/starling-mail/starling/internal/proxy/health"
 	"github.com/starling-mail/starling/internal/proxy/oauth/grant"
+	"github.com/starling-mail/starling/internal/proxy/passthrough"
 	"github.com/starling-mail/starling/internal/proxy/placement"
 	"github.com/starling-mail/starling/internal/proxy/upstream"
 	"github.com/starling-mail/starling/internal/telemetry/callout"
@@ -36,9 +36,9 @@ type Options struct {
 	// AtConnectionLimit is called if a backend refuses a relayed login because the account has too
 	// many connections. It must not block, and may be nil.
 	AtConnectionLimit func(mailbox.AccountID)
-	// Builtin connects a verified local user to POP3 or ManageSieve of this node.
-	Builtin func(pop3 bool, login auth.Login) net.Conn
-	Log     zerolog.Logger
+	// LocalService returns POP3 or ManageSieve of the built-in store. It may be nil.
+	LocalService func(passthrough.Service) *passthrough.LocalService
+	Log          zerolog.Logger
 }
 
 // A Director chooses the servers of pools; see [director.Director].

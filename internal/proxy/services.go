@@ -4,7 +4,6 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"net"
 	"net/netip"
 	"slices"
 
@@ -71,15 +70,14 @@ func (p *Proxy) connectLocal(
 	if err != nil {
 		return nil, unavailable(err)
 	}
-	credentials := imapclient.SASLPlain(c.Identity, c.User, c.Password)
-	if c.Mechanism != "" {
-		credentials = token(c.User, c)
-	}
-	if t.Address == "builtin" { // it gets the verified account, and needs no secret
-		credentials = imapclient.SASLPlain("", "user", "verified")
-	}
 	t.Login = login
-	t.Mechanism, t.Initial, _ = credentials.SASL() // cannot fail: they are in SASL form already
+	if t.Local == nil {
+		credentials := imapclient.SASLPlain(c.Identity, c.User, c.Password)
+		if c.Mechanism != "" {
+			credentials = token(c.User, c)
+		}
+		t.Mechanism, t.Initial, _ = credentials.SASL() // cannot fail: they are in SASL form already
+	}
 	if err := connect(ctx, t); err != nil {
 		return nil, err
 	}
@@ -219,12 +217,9 @@ func (p *Proxy) target(u *config.Upstream, protocol string, s Server) (*passthro
 // localTarget returns a passthrough service of the local users, without a user.
 func (p *Proxy) localTarget(protocol string) (*passthrough.Target, error) {
 	c := p.o.Config()
-	if name := configNames[protocol]; c.StoreServes(name) && p.o.Builtin != nil {
-		t := &passthrough.Target{Address: "builtin"}
-		t.Dial = func(context.Context) (net.Conn, string, error) {
-			return p.o.Builtin(name == config.ProtocolPOP3, t.Login), "", nil
-		}
-		return t, nil
+	name := configNames[protocol]
+	if c.StoreServes(name) && p.o.LocalService != nil {
+		return &passthrough.Target{Local: p.o.LocalService(passthrough.Service(name))}, nil
 	}
 	s, err := localServer(c, protocol)
 	if err != nil {
@@ -238,8 +233,8 @@ func (p *Proxy) localTarget(protocol string) (*passthrough.Target, error) {
 func (p *Proxy) Servers(service passthrough.Service) (list []*passthrough.Target) {
 	protocol, c := Protocol(service), p.o.Config()
 	// The store takes no features away from the users of backends. Its own users learn theirs after the login.
-	name := configNames[protocol]
-	if t, err := p.localTarget(protocol); err == nil && !(c.StoreServes(name) && c.BackendServes(name)) {
+	t, err := p.localTarget(protocol)
+	if err == nil && (t.Local == nil || !c.BackendServes(string(service))) {
 		list = append(list, t)
 	}
 	for i := range c.Upstreams {

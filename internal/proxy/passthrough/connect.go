@@ -22,7 +22,9 @@ type Target struct {
 	Login    auth.Login
 	Upstream string // the name of the user's backend; empty for a local user
 	Name     string // the user's name on the server, if a lookup has named another one
-	Address  string // host:port; with Dial, any name of the server
+	// Local, if not nil, serves the user in place of a server. Only Login is set then.
+	Local   *LocalService
+	Address string // host:port; with Dial, any name of the server
 	// Dial, if not nil, connects to the server, and returns the host that its certificate must name.
 	Dial func(context.Context) (nc net.Conn, host string, err error)
 	TLS  *tls.Config // nil: no encryption
@@ -72,10 +74,12 @@ func (t *Target) dial(ctx context.Context) (nc net.Conn, host string, err error)
 	return nc, host, err
 }
 
-// A server is a connection to a Target.
+// A server is a connection to a Target, or else the session of its LocalService.
 type server struct {
-	*lineConn
 	*Target
+	local LocalSession // if it is set, no field below is
+
+	*lineConn
 	socket   net.Conn // below TLS
 	host     string   // in the certificate
 	hostname string   // of this node
@@ -91,7 +95,7 @@ type server struct {
 
 // close does nothing if s is nil.
 func (s *server) close() {
-	if s != nil {
+	if s != nil && s.local == nil {
 		s.socket.Close()
 	}
 }
@@ -190,6 +194,9 @@ func (s *server) open(service Service, remote netip.Addr) (err error) {
 
 // logInTo logs in to t, and returns the server's response.
 func (c *client) logInTo(ctx context.Context, t *Target) (s *server, r response, err error) {
+	if t.Local != nil {
+		return c.openLocal(ctx, t)
+	}
 	s, err = c.srv.connect(ctx, c.o.Service, t, c, func(ctx context.Context, s *server) (err error) {
 		r, err = protocols[c.o.Service].login(ctx, s, c)
 		if err == nil && !r.ok {

@@ -45,6 +45,9 @@ func (f *features) learn(address string, lines []string) {
 // featuresOf returns the features that all servers of a service have, as far as they answer.
 func (s *Server) featuresOf(ctx context.Context, service Service) []string {
 	targets := s.o.Servers(service)
+	if len(targets) == 1 && targets[0].Local != nil {
+		return targets[0].Local.Capabilities
+	}
 	for _, answered := range s.askFeatures(service, targets) {
 		select {
 		case <-answered:

@@ -70,11 +70,12 @@ func (l *login) connect(ctx context.Context, t *Target) (err error) {
 		return err
 	}
 	l.serverFailed = true
-	if due, more := c.srv.lines.Due(t.Address); due {
-		c.srv.o.Log.Warn().Err(err).Str("service", string(c.o.Service)).Str("server", t.Address).
+	address := cmp.Or(t.Address, "the built-in store")
+	if due, more := c.srv.lines.Due(address); due {
+		c.srv.o.Log.Warn().Err(err).Str("service", string(c.o.Service)).Str("server", address).
 			Str("user", l.user).Int("not_logged", more).Msg("cannot log in to the user's server")
 	}
-	return &mailbox.Error{Kind: mailbox.Unavailable, Op: "log in to " + t.Address, Err: err}
+	return &mailbox.Error{Kind: mailbox.Unavailable, Op: "log in to " + address, Err: err}
 }
 
 // fail returns the client to the state before the login.
@@ -106,7 +107,10 @@ func (l *login) succeed(t *Target, mechanism string) {
 	c.server.Target = t
 	c.loggedIn.Store(true)
 
-	line := c.log().Str("tls", cmp.Or(session.TLS, "none")).Str("mechanism", mechanism).Str("server", t.Address)
+	line := c.log().Str("tls", cmp.Or(session.TLS, "none")).Str("mechanism", mechanism)
+	if t.Local == nil {
+		line = line.Str("server", t.Address)
+	}
 	if session.Agent != "" {
 		line = line.Str("authcid", session.Agent)
 	}

@@ -35,6 +35,7 @@ type Options struct {
 	// logs failed logins. After a success, the Server calls Target.Done at the end of the session.
 	Login func(ctx context.Context, service Service, remote netip.Addr, c auth.Credentials, connect ConnectFunc) (*Target, error)
 	// Servers returns the servers that are in use. Before the login, clients see their common features.
+	// A Target with a LocalService must be the only one.
 	Servers func(Service) []*Target
 
 	Frontends      *frontend.Set // the other servers of the node

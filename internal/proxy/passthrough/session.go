@@ -144,20 +144,28 @@ type writerFunc func([]byte) (int, error)
 
 func (f writerFunc) Write(b []byte) (int, error) { return f(b) }
 
-func (l *link) toServer(b []byte) (int, error) {
+// noteCommands records data of the client. After an error, the data must not be acted on.
+func (l *link) noteCommands(b []byte, now time.Time) error {
 	_, beginsCommand := l.betweenCommands()
-	now := time.Now()
 	l.asked.Store(now.UnixNano())
 	if err := l.admit(b, beginsCommand); err != nil {
-		return 0, err
+		return err
 	}
 	if l.Service != Submission {
 		l.beginCommand(b)
 	}
+	l.received += int64(len(b))
+	return nil
+}
+
+func (l *link) toServer(b []byte) (int, error) {
+	now := time.Now()
+	if err := l.noteCommands(b, now); err != nil {
+		return 0, err
+	}
 	if l.activity.hasQuit && l.quitEnded == nil && l.server.SentQuit != nil {
 		l.quitEnded = l.server.SentQuit(func() time.Time { return l.waitingSince(now) })
 	}
-	l.received += int64(len(b))
 	l.server.SetWriteDeadline(now.Add(l.client.srv.o.WriteTimeout))
 	return l.server.Write(b)
 }
@@ -200,8 +208,13 @@ func (c *client) passData(welcomeErr error) (reason string, canRead bool) {
 	l := &link{Session: c.session.Load(), server: c.server}
 	open := &c.srv.stats[c.o.Service].open
 	open.Add(1)
-	end := passEnd{"failure", welcomeErr}
-	if welcomeErr == nil {
+	var end passEnd
+	switch {
+	case welcomeErr != nil:
+		end = passEnd{"failure", welcomeErr}
+	case l.server.local != nil:
+		end = l.serveLocal()
+	default:
 		end = l.pass()
 	}
 	if l.quitEnded != nil {

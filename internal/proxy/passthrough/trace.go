@@ -98,7 +98,7 @@ func (s *server) Identity() tracing.Identity {
 // Label implements tracing.Conn.
 func (s *server) Label() (session, peer string) { return "", s.socket.RemoteAddr().String() }
 
-// tap returns nil for a connection that only asks for the server's features.
+// tap returns nil for a connection that only asks for the server's features, and for a LocalSession.
 func (s *server) tap() *tracing.Tap {
 	if s.client == nil {
 		return nil
