@@ -120,7 +120,8 @@ func annotates(r mailbox.Rights) bool {
 // annotations returns the annotations of an account that the user can see.
 func (ac access) annotations(account mailbox.AccountID) ([]mailbox.Annotation, error) {
 	all, err := ac.store.Annotations(ac.client.ctx(), account)
-	return slices.DeleteFunc(all, func(a mailbox.Annotation) bool { return !a.User.IsZero() && a.User != ac.user.Account }), err
+	isHidden := func(a mailbox.Annotation) bool { return a.IsSieve() || !a.User.IsZero() && a.User != ac.user.Account }
+	return slices.DeleteFunc(all, isHidden), err
 }
 
 // entriesOf returns the entries of one mailbox, sorted by name. If info is zero, these are the

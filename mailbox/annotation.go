@@ -14,6 +14,13 @@ type Annotation struct {
 // They are stored in the mailbox, not as an Annotation.
 const UseAnnotation = "/private/specialuse"
 
+// Annotations whose names begin with SievePrefix keep the Sieve scripts of an account. IMAP neither
+// shows nor changes them, and their changes have no events.
+const SievePrefix = "/sieve/"
+
+// IsSieve reports whether the annotation belongs to the Sieve scripts of its account.
+func (a Annotation) IsSieve() bool { return strings.HasPrefix(a.Name, SievePrefix) }
+
 // AnnotationsChanged returns the event for changed annotations, which all belong to the same
 // mailbox and the same User. box is the name of the mailbox.
 func AnnotationsChanged(account AccountID, box string, changed []Annotation) Event {

@@ -1,60 +1,128 @@
-// Package filters keeps the Sieve scripts of accounts. They are annotations whose names begin neither with
-// /private nor with /shared, so no IMAP client can name them.
 package filters
 
 import (
 	"context"
+	"crypto/sha256"
 	"encoding/hex"
+	"fmt"
+	"maps"
+	"slices"
 	"strings"
 
+	"github.com/starling-mail/starling/internal/mailstore"
 	"github.com/starling-mail/starling/mailbox"
 )
 
+// The names of the annotations, besides mailstore.FilterAnnotation.
 const (
-	activeName   = "/sieve/active"
-	scriptPrefix = "/sieve/script/" // and the name in hex, because annotations have no case
+	activeName   = mailbox.SievePrefix + "active"
+	importedName = mailbox.SievePrefix + "imported"
+	scriptPrefix = mailbox.SievePrefix + "script/" // and the name in hex, because annotations have no case
 )
 
-// A Store keeps annotations.
-type Store interface {
+// A Reader reads annotations.
+type Reader interface {
 	Annotations(ctx context.Context, account mailbox.AccountID) ([]mailbox.Annotation, error)
-	Annotate(ctx context.Context, account mailbox.AccountID, changes []mailbox.Annotation) error
 }
 
-// A Set has the scripts of an account by their names.
-type Set struct {
-	Scripts map[string]string
-	Active  string
-	Touched bool // the account has had scripts
+// Scripts are the scripts of one account.
+type Scripts struct {
+	Texts  map[string]string // by name
+	Active string            // the name of the script that filters mail; "" if there is none
+	// Imported is the Digest of the last Import; "" if there was none.
+	Imported string
 }
 
-// Load reads the scripts of an account.
-func Load(ctx context.Context, s Store, account mailbox.AccountID) (Set, error) {
-	all, err := s.Annotations(ctx, account)
-	set := Set{Scripts: map[string]string{}}
-	for _, a := range all {
-		if encoded, ok := strings.CutPrefix(a.Name, scriptPrefix); ok {
-			name, _ := hex.DecodeString(encoded)
-			set.Scripts[string(name)] = string(a.Value)
-		} else if a.Name == activeName {
-			set.Active = string(a.Value)
-		}
-		set.Touched = set.Touched || strings.HasPrefix(a.Name, "/sieve/")
+// Read returns the scripts of an account.
+func Read(ctx context.Context, store Reader, account mailbox.AccountID) (Scripts, error) {
+	annotations, err := store.Annotations(ctx, account)
+	if err != nil {
+		return Scripts{}, err
 	}
-	return set, err
+	return parseScripts(annotations), nil
 }
 
-// Put returns the change that stores a script, or removes it if text is nil.
-func Put(name string, text []byte) mailbox.Annotation {
-	return mailbox.Annotation{Name: scriptPrefix + hex.EncodeToString([]byte(name)), Value: text}
+// Names returns the names of the scripts, sorted.
+func (s Scripts) Names() []string { return slices.Sorted(maps.Keys(s.Texts)) }
+
+func (s Scripts) has(name string) bool {
+	_, exists := s.Texts[name]
+	return exists
 }
 
-// Activate returns the change that makes a script the active one.
-func Activate(name string) mailbox.Annotation {
-	return mailbox.Annotation{Name: activeName, Value: []byte(name)}
+func (s Scripts) equal(other Scripts) bool {
+	return s.Active == other.Active && s.Imported == other.Imported && maps.Equal(s.Texts, other.Texts)
 }
 
-// Imported returns the change that keeps a later import from bringing deleted scripts back.
-func Imported() mailbox.Annotation {
-	return mailbox.Annotation{Name: "/sieve/imported", Value: []byte("yes")}
+func (s Scripts) clone() Scripts {
+	s.Texts = maps.Clone(s.Texts)
+	return s
+}
+
+// digest covers all scripts, because the active one may include any of them.
+func (s Scripts) digest() (digest mailstore.FilterDigest) {
+	if s.Active == "" {
+		return digest
+	}
+	hash := sha256.New()
+	fmt.Fprintf(hash, "%q", s.Active)
+	for _, name := range s.Names() {
+		fmt.Fprintf(hash, "%q%d:%s", name, len(s.Texts[name]), s.Texts[name])
+	}
+	hash.Sum(digest[:0])
+	return digest
+}
+
+func parseScripts(annotations []mailbox.Annotation) Scripts {
+	s := Scripts{Texts: make(map[string]string)}
+	for _, a := range annotations {
+		encoded, isScript := strings.CutPrefix(a.Name, scriptPrefix)
+		switch {
+		case isScript:
+			name, err := hex.DecodeString(encoded)
+			if err == nil {
+				s.Texts[string(name)] = string(a.Value)
+			}
+		case a.Name == activeName:
+			s.Active = string(a.Value)
+		case a.Name == importedName:
+			s.Imported = string(a.Value)
+		}
+	}
+	return s
+}
+
+// annotations returns the values that keep s, by the names of their annotations.
+func (s Scripts) annotations() map[string]string {
+	values := make(map[string]string)
+	for name, text := range s.Texts {
+		values[scriptPrefix+hex.EncodeToString([]byte(name))] = text
+	}
+	if s.Active != "" {
+		digest := s.digest()
+		values[mailstore.FilterAnnotation] = string(digest[:])
+		values[activeName] = s.Active
+	}
+	if s.Imported != "" {
+		values[importedName] = s.Imported
+	}
+	return values
+}
+
+// annotationChanges returns the changes that turn the annotations of before into those of after.
+func annotationChanges(before, after Scripts) []mailbox.Annotation {
+	old, wanted := before.annotations(), after.annotations()
+	var changes []mailbox.Annotation
+	for name := range old {
+		if _, stays := wanted[name]; !stays {
+			changes = append(changes, mailbox.Annotation{Name: name})
+		}
+	}
+	for _, name := range slices.Sorted(maps.Keys(wanted)) {
+		value, exists := old[name]
+		if !exists || value != wanted[name] {
+			changes = append(changes, mailbox.Annotation{Name: name, Value: []byte(wanted[name])})
+		}
+	}
+	return changes
 }

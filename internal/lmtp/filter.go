@@ -182,7 +182,7 @@ func (s *Server) mailboxOf(ctx context.Context, to recipient, c sieve.Copy) (box
 
 // A FilterStore has what filters need.
 type FilterStore interface {
-	filters.Store
+	filters.Reader
 	mailstore.Entries
 	Create(ctx context.Context, account mailbox.AccountID, name string, use []imap.MailboxAttr) (mailstore.Info, error)
 	Subscribe(ctx context.Context, account mailbox.AccountID, name string, on bool) error

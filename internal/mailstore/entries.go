@@ -30,5 +30,11 @@ type Entries interface {
 	ChangeEntry(ctx context.Context, kind string, account mailbox.AccountID, key string, change EntryChange) error
 }
 
+// An EntryReader reads single entries.
+type EntryReader interface {
+	// EntryValue returns the value of an entry, or nil if there is none.
+	EntryValue(ctx context.Context, kind string, account mailbox.AccountID, key string) ([]byte, error)
+}
+
 // An EntryChange returns the new value of an entry. An error leaves the entry as it is.
 type EntryChange = func(old []byte) (value []byte, events []mailbox.Event, err error)

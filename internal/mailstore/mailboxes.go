@@ -116,10 +116,19 @@ type Annotator interface {
 	// NonExistent if there is no such mailbox.
 	Annotate(ctx context.Context, account mailbox.AccountID, changes []mailbox.Annotation) error
 
+	// ChangeAnnotations is Annotate for changes that depend on the current annotations. It calls
+	// change within its transaction, perhaps more than once. An error of change leaves the annotations
+	// as they are, and is returned.
+	ChangeAnnotations(ctx context.Context, account mailbox.AccountID, change AnnotationChange) error
+
 	// SetSpecialUse replaces the special uses of a mailbox. The error is of kind Cannot if a
 	// special use is unknown or belongs to another mailbox.
 	SetSpecialUse(ctx context.Context, box mailbox.ID, use []imap.MailboxAttr) error
 }
+
+// An AnnotationChange returns the changes for the current annotations of an account. It must neither
+// change its argument nor use the store.
+type AnnotationChange = func(current []mailbox.Annotation) (changes []mailbox.Annotation, err error)
 
 // PrivateSeen makes \Seen private in some mailboxes
 // (docs/internals/design/stores.md#private-seen-flags): each guest, a user who does not own the

@@ -31,6 +31,7 @@ import (
 type Store interface {
 	Served
 	Entries
+	EntryReader
 	Operation
 }
 

@@ -17,6 +17,15 @@ func (s *Store) EntriesOf(ctx context.Context, kind string, account mailbox.Acco
 	return slices.DeleteFunc(list, func(e mailstore.Entry) bool { return e.Account != account }), err
 }
 
+// EntryValue implements mailstore.EntryReader.
+func (s *Store) EntryValue(ctx context.Context, kind string, account mailbox.AccountID, key string) (value []byte, err error) {
+	err = s.read(ctx, "EntryValue", func(w *World) error {
+		value = bytes.Clone(w.entries[entryID{kind, account, key}])
+		return nil
+	})
+	return result(value, err)
+}
+
 // EachEntry implements mailstore.Entries.
 func (s *Store) EachEntry(ctx context.Context, kind string) iter.Seq2[mailstore.Entry, error] {
 	return func(yield func(mailstore.Entry, error) bool) {

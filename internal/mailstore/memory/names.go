@@ -271,6 +271,17 @@ func (s *Store) Annotate(ctx context.Context, id mailbox.AccountID, changes []ma
 	})
 }
 
+// ChangeAnnotations implements mailstore.Annotator.
+func (s *Store) ChangeAnnotations(ctx context.Context, id mailbox.AccountID, change mailstore.AnnotationChange) error {
+	return s.writeAccount(ctx, "ChangeAnnotations", id, func(t *tx, a *account) error {
+		changes, err := change(a.annotations)
+		if err != nil {
+			return err
+		}
+		return t.annotate(a, changes)
+	})
+}
+
 func (t *tx) annotate(a *account, changes []mailbox.Annotation) error {
 	boxes := make(map[mailbox.ID]string)
 	for name, b := range a.boxes {

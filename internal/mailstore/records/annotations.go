@@ -9,6 +9,7 @@ import (
 
 	"github.com/emersion/go-imap/v2"
 
+	"github.com/starling-mail/starling/internal/mailstore"
 	"github.com/starling-mail/starling/internal/mailstore/semantics"
 	"github.com/starling-mail/starling/mailbox"
 )
@@ -63,14 +64,17 @@ func (s *Store) annotations() string { return `coalesce(` + s.o.Annotations + `,
 
 // Annotate implements mailstore.Annotator.
 func (s *Store) Annotate(ctx context.Context, account mailbox.AccountID, changes []mailbox.Annotation) error {
-	const op = "annotate"
-	return s.writeAccount(ctx, op, account, func(t Tx, a Account) error {
-		return s.annotate(t, op, a, func([]mailbox.Annotation) []mailbox.Annotation { return changes })
-	})
+	return s.ChangeAnnotations(ctx, account, func([]mailbox.Annotation) ([]mailbox.Annotation, error) { return changes, nil })
 }
 
-// annotate changes the annotations of a locked account. The function changes gets the current ones.
-func (s *Store) annotate(t Tx, op string, a Account, changes func([]mailbox.Annotation) []mailbox.Annotation) error {
+// ChangeAnnotations implements mailstore.Annotator.
+func (s *Store) ChangeAnnotations(ctx context.Context, account mailbox.AccountID, change mailstore.AnnotationChange) error {
+	const op = "annotate"
+	return s.writeAccount(ctx, op, account, func(t Tx, a Account) error { return s.annotate(t, op, a, change) })
+}
+
+// annotate changes the annotations of a locked account.
+func (s *Store) annotate(t Tx, op string, a Account, change mailstore.AnnotationChange) error {
 	text := ""
 	query := `SELECT ` + s.annotations() + ` FROM accounts a WHERE a.account = $1`
 	if err := t.Rows(query, Into(&text), a.Number); err != nil {
@@ -80,19 +84,25 @@ func (s *Store) annotate(t Tx, op string, a Account, changes func([]mailbox.Anno
 	if err != nil {
 		return err
 	}
-	changed := changes(have)
+	changed, err := change(have)
+	if err != nil {
+		return err
+	}
 	boxes, err := annotatedNames(t, a, slices.Concat(have, changed))
 	if err != nil {
 		return err
 	}
 	now, events, err := semantics.Annotate(op, a.ID, have, changed, boxes, s.o.AnnotationSize)
-	if err != nil || len(events) == 0 {
+	if err != nil {
 		return err
 	}
-	if text, err = semantics.FormatAnnotations(now); err != nil {
+	newText, err := semantics.FormatAnnotations(now)
+	if err != nil {
 		return err
 	}
-	t.Exec(s.o.SaveAnnotations, a.Number, text)
+	if newText != text {
+		t.Exec(s.o.SaveAnnotations, a.Number, newText)
+	}
 	t.Emit(events...)
 	return nil
 }

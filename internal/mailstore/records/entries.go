@@ -28,6 +28,18 @@ func (s *Store) EntriesOf(ctx context.Context, kind string, account mailbox.Acco
 	return s.entries(ctx, kind, `account = $2 ORDER BY name`, account[:])
 }
 
+// EntryValue implements mailstore.EntryReader.
+func (s *Store) EntryValue(ctx context.Context, kind string, account mailbox.AccountID, key string) ([]byte, error) {
+	if !Text(key) {
+		return nil, nil
+	}
+	list, err := s.entries(ctx, kind, `account = $2 AND name = $3`, account[:], key)
+	if err != nil || len(list) == 0 {
+		return nil, err
+	}
+	return list[0].Value, nil
+}
+
 // EachEntry implements mailstore.Entries.
 func (s *Store) EachEntry(ctx context.Context, kind string) iter.Seq2[mailstore.Entry, error] {
 	return func(yield func(mailstore.Entry, error) bool) {

@@ -42,8 +42,8 @@ func NewForInbox(s *Store, t Tx, op string, a Account, inbox mailbox.ID, name st
 	if err != nil {
 		return b.ID, err
 	}
-	return b.ID, s.annotate(t, op, a, func(have []mailbox.Annotation) []mailbox.Annotation {
-		return semantics.CopyAnnotations(a.ID, have, inbox, b.ID)
+	return b.ID, s.annotate(t, op, a, func(have []mailbox.Annotation) ([]mailbox.Annotation, error) {
+		return semantics.CopyAnnotations(a.ID, have, inbox, b.ID), nil
 	})
 }
 

@@ -1,6 +1,7 @@
 package semantics
 
 import (
+	"errors"
 	"slices"
 
 	"github.com/starling-mail/starling/internal/base/defaults"
@@ -23,9 +24,15 @@ const annotationCost = 64
 // bytes.
 const DefaultAnnotationSize = defaults.StoreAnnotationSize
 
+// ErrAnnotationSize is the cause of the error for annotations beyond the limit. A full disk has the same kind.
+var ErrAnnotationSize = errors.New("see store.annotation_size")
+
 // FormatAnnotations returns the annotations of an account as the text that stores save. An
-// empty list is an empty text.
+// empty list is an empty text. The filter's digest comes first, for ParseFilterDigest.
 func FormatAnnotations(list []mailbox.Annotation) (string, error) {
+	if i := slices.IndexFunc(list, isFilterDigest); i > 0 {
+		list = slices.Concat(list[i:i+1], list[:i], list[i+1:])
+	}
 	stored := make([]annotation, len(list))
 	for i, a := range list {
 		stored[i] = annotation{Name: a.Name, Value: a.Value}
@@ -107,7 +114,7 @@ func Annotate(
 		if c.Value != nil {
 			now = append(now, c)
 		}
-		if (i >= 0 || c.Value != nil) && !slices.ContainsFunc(changed, same) {
+		if (i >= 0 || c.Value != nil) && !c.IsSieve() && !slices.ContainsFunc(changed, same) {
 			changed = append(changed, c)
 		}
 	}
@@ -115,7 +122,7 @@ func Annotate(
 	allTooLarge := after > before && after > limit
 	othersTooLarge := others > othersBefore && others > limit/4
 	if allTooLarge || othersTooLarge {
-		return nil, nil, &mailbox.Error{Kind: mailbox.Limit, Op: op, Text: "the annotations of this account take too much space"}
+		return nil, nil, &mailbox.Error{Kind: mailbox.Limit, Op: op, Text: "the annotations of this account take too much space", Err: ErrAnnotationSize}
 	}
 	return now, annotationEvents(account, changed, boxes), nil
 }

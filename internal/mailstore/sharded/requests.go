@@ -186,6 +186,12 @@ func (s *Store) Annotate(ctx context.Context, account mailbox.AccountID, changes
 	})
 }
 
+func (s *Store) ChangeAnnotations(ctx context.Context, account mailbox.AccountID, change mailstore.AnnotationChange) error {
+	return s.on(ctx, "annotate", account, func(p *postgres.Store) error {
+		return p.ChangeAnnotations(ctx, account, change)
+	})
+}
+
 func (s *Store) SetSpecialUse(ctx context.Context, box mailbox.ID, use []imap.MailboxAttr) error {
 	return s.onBox(ctx, "set special use", box, func(p *postgres.Store) error {
 		return p.SetSpecialUse(ctx, box, use)

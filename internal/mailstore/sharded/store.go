@@ -63,6 +63,7 @@ type Options struct {
 type central interface {
 	mailstore.ACLs
 	mailstore.Entries
+	mailstore.EntryReader
 	SharedFile(ctx context.Context, name string) ([]byte, error)
 	ChangeSharedFile(ctx context.Context, name string, change func(old []byte) ([]byte, error)) error
 }

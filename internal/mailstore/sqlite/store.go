@@ -359,11 +359,5 @@ func lock(dir string) (*filelock.File, error) {
 	return filelock.Open(filepath.Join(dir, lockName), inUse)
 }
 
-// Recipient implements mailstore.Accounts. Further requests cost little here, so it finds only the user.
-func (s *Store) Recipient(ctx context.Context, name string) (mailstore.Recipient, error) {
-	user, err := s.User(ctx, name)
-	return mailstore.Recipient{User: user}, err
-}
-
 // The driver finds this method by a type assertion.
 var _ sqlite3.BytesScanner = records.ID{}

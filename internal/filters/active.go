@@ -1,0 +1,107 @@
+package filters
+
+import (
+	"slices"
+	"strings"
+
+	"github.com/starling-mail/starling/internal/sieve"
+)
+
+// A compiled is a script, or the reason why it does not compile.
+type compiled struct {
+	name   string
+	script *sieve.Script
+	err    error
+}
+
+// compileActive returns the active script, followed by all scripts that it includes, directly or not.
+func (s Scripts) compileActive() []compiled {
+	if !s.has(s.Active) {
+		return nil
+	}
+	list := []compiled{{name: s.Active}}
+	isListed := map[string]bool{s.Active: true}
+	for i := 0; i < len(list); i++ {
+		script, err := sieve.Compile(s.Texts[list[i].name])
+		if err != nil {
+			list[i].err = err
+			continue
+		}
+		list[i].script = script
+		for _, include := range script.Describe().Includes {
+			if !include.Global && s.has(include.Name) && !isListed[include.Name] {
+				isListed[include.Name] = true
+				list = append(list, compiled{name: include.Name})
+			}
+		}
+	}
+	return list
+}
+
+// describeActive returns the descriptions of the scripts that can run.
+func (s Scripts) describeActive() []sieve.Description {
+	var list []sieve.Description
+	for _, c := range s.compileActive() {
+		if c.err == nil {
+			list = append(list, c.script.Describe())
+		}
+	}
+	return list
+}
+
+// AnyAddress stands in Forwardings for an address that a variable decides.
+const AnyAddress = "any address"
+
+// Forwardings are the ways in which an active script tells others about the user's mail.
+type Forwardings struct {
+	// Addresses get redirects or notifications. They are sorted, and may contain AnyAddress.
+	Addresses []string `json:"addresses,omitempty"`
+	Vacation  bool     `json:"vacation,omitempty"` // senders get a reply
+}
+
+// IsZero reports whether nothing is sent.
+func (f Forwardings) IsZero() bool { return len(f.Addresses) == 0 && !f.Vacation }
+
+// String returns a list such as "ann@example.com, any address, vacation reply".
+func (f Forwardings) String() string {
+	list := slices.Clone(f.Addresses)
+	if f.Vacation {
+		list = append(list, "vacation reply")
+	}
+	return strings.Join(list, ", ")
+}
+
+// Forwardings returns those of the active script and the scripts that it includes, whether or not a mail
+// reaches their commands.
+func (s Scripts) Forwardings() Forwardings {
+	var f Forwardings
+	for _, description := range s.describeActive() {
+		f.Vacation = f.Vacation || description.Vacation
+		for _, target := range slices.Concat(description.Redirects, description.Notifications) {
+			if target.Variable {
+				f.Addresses = append(f.Addresses, AnyAddress)
+			} else {
+				f.Addresses = append(f.Addresses, target.Address)
+			}
+		}
+	}
+	slices.Sort(f.Addresses)
+	f.Addresses = slices.Compact(f.Addresses)
+	return f
+}
+
+// Mailboxes returns the destinations of fileinto in the active script and the scripts that it includes,
+// except those with variables.
+func (s Scripts) Mailboxes() []sieve.Mailbox {
+	var list []sieve.Mailbox
+	isListed := make(map[sieve.Mailbox]bool)
+	for _, description := range s.describeActive() {
+		for _, box := range description.Mailboxes {
+			if !isListed[box] {
+				isListed[box] = true
+				list = append(list, box)
+			}
+		}
+	}
+	return list
+}
