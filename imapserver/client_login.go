@@ -158,7 +158,7 @@ func (c *client) applyVerdict(verdict logincheck.Verdict, u *mailbox.User) *byeE
 
 // checkLogin compares the login with u, and changes nothing.
 func (c *client) checkLogin(u mailbox.User, err error, used logincheck.Used) logincheck.Verdict {
-	login := auth.Login{
+	login := logincheck.Login{
 		Name:        c.user.Name,
 		Account:     c.user.Account,
 		UsedAliases: c.user.aliases.usedForLogin(),
@@ -166,7 +166,7 @@ func (c *client) checkLogin(u mailbox.User, err error, used logincheck.Used) log
 		Agent:       c.user.Agent,
 		OnBackend:   c.bridged(),
 	}
-	return logincheck.Compare(c.loginCtx(), c.srv.opts.Store, &login, used, u, err)
+	return logincheck.Compare(c.loginCtx(), c.srv.opts.Store, login, used, u, err)
 }
 
 // dropAliases takes the aliases from the connection that its user no longer has. It reports whether

@@ -16,7 +16,6 @@ import (
 	"github.com/starling-mail/starling/internal/auth"
 	"github.com/starling-mail/starling/internal/network/nonblock"
 	"github.com/starling-mail/starling/internal/proxy/imaprelay"
-	"github.com/starling-mail/starling/internal/testsupport/fakes"
 	"github.com/starling-mail/starling/mailbox"
 )
 
@@ -63,9 +62,7 @@ type relayAuth struct {
 }
 
 func (a relayAuth) Authenticate(context.Context, netip.Addr, auth.Credentials) (auth.Login, error) {
-	user := a.h.user
-	user.Credential = <-a.h.backends
-	return fakes.LoginOf(user, nil)
+	return auth.NewBackendLogin(a.h.user.Name, a.h.user.Account, <-a.h.backends), nil
 }
 
 // A fakeRelayed implements imaprelay.Backend and imaprelay.Conn.

@@ -14,6 +14,7 @@ import (
 	"github.com/starling-mail/starling/internal/auth"
 	"github.com/starling-mail/starling/internal/mailstore/memory"
 	"github.com/starling-mail/starling/internal/proxy/upstream"
+	"github.com/starling-mail/starling/internal/testsupport/fakes"
 	"github.com/starling-mail/starling/internal/transfer/imapimport"
 	"github.com/starling-mail/starling/mailbox"
 )
@@ -66,11 +67,11 @@ func serveOldServer(t *testing.T, heedsIdentity bool) string {
 	if err != nil {
 		t.Fatal(err)
 	}
-	verify := func(ctx context.Context, _ netip.Addr, c auth.Credentials) (mailbox.User, error) {
+	verify := func(ctx context.Context, _ netip.Addr, c auth.Credentials) (auth.Login, error) {
 		if heedsIdentity && c.Identity != "" {
-			return store.User(ctx, c.Identity)
+			return fakes.LoginOf(store.User(ctx, c.Identity))
 		}
-		return store.User(ctx, "mover")
+		return fakes.LoginOf(store.User(ctx, "mover"))
 	}
 	upstreamtest.Serve(t, ln, upstreamtest.Server{Store: store, Bus: bus, Verify: verify, SASL: auth.Mechanisms()})
 	return ln.Addr().String()

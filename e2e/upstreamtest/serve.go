@@ -18,7 +18,6 @@ import (
 	"github.com/starling-mail/starling/internal/mailstore"
 	"github.com/starling-mail/starling/internal/testsupport/fakes"
 	"github.com/starling-mail/starling/internal/tracker"
-	"github.com/starling-mail/starling/mailbox"
 )
 
 // stopTimeout is the time limit for stopping a server.
@@ -29,7 +28,7 @@ type Server struct {
 	fakes.PlainLogins
 	Store  mailstore.Served
 	Bus    *eventbus.Bus
-	Verify func(context.Context, netip.Addr, auth.Credentials) (mailbox.User, error)
+	Verify func(context.Context, netip.Addr, auth.Credentials) (auth.Login, error)
 	SASL   []string    // the mechanisms; without any, clients use LOGIN
 	TLS    *tls.Config // for STARTTLS; may be nil
 }
@@ -39,7 +38,7 @@ func (s Server) Mechanisms() []string { return s.SASL }
 
 // Authenticate implements imapserver.Authenticator.
 func (s Server) Authenticate(ctx context.Context, remote netip.Addr, c auth.Credentials) (auth.Login, error) {
-	return fakes.LoginOf(s.Verify(ctx, remote, c))
+	return s.Verify(ctx, remote, c)
 }
 
 // Serve starts a server. The function stop, or else the end of the test, ends it and closes its store

@@ -22,6 +22,7 @@ import (
 	"github.com/starling-mail/starling/eventbus"
 	"github.com/starling-mail/starling/internal/auth"
 	"github.com/starling-mail/starling/internal/mailstore/memory"
+	"github.com/starling-mail/starling/internal/testsupport/fakes"
 	"github.com/starling-mail/starling/mailbox"
 )
 
@@ -59,11 +60,11 @@ func StarlingFor(t testing.TB, users ...string) (addr string) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	verify := func(ctx context.Context, _ netip.Addr, c auth.Credentials) (mailbox.User, error) {
+	verify := func(ctx context.Context, _ netip.Addr, c auth.Credentials) (auth.Login, error) {
 		if c.Password != password {
-			return mailbox.User{}, &mailbox.Error{Kind: mailbox.NoPerm, Op: "login"}
+			return auth.Login{}, &mailbox.Error{Kind: mailbox.NoPerm, Op: "login"}
 		}
-		return store.User(ctx, c.User)
+		return fakes.LoginOf(store.User(ctx, c.User))
 	}
 	Serve(t, ln, Server{
 		Store:  store,

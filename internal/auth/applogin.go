@@ -51,7 +51,7 @@ func (a *Authenticator) verifyAppPassword(ctx context.Context, r request) (Login
 	if err := a.useAppPassword(ctx, r, u, p); err != nil {
 		return Login{}, err
 	}
-	return newAppPasswordLogin(u, p), nil
+	return NewLogin(u, ByAppPassword).byAppPassword(p), nil
 }
 
 // errAppPasswordEnded has a text for the client, because a source that only renews a hash causes it too.

@@ -148,21 +148,19 @@ func (a *Authenticator) verifyBridged(ctx context.Context, r request, bridge Bri
 		return Login{}, bridge.refusal(err, "AUTHENTICATIONFAILED", wrongAppPassword)
 	}
 
-	u, err := openBridged(ctx, r, bridge)
+	l, err := openBridged(ctx, r, bridge)
 	if err != nil {
 		return Login{}, withReason("upstream", err)
 	}
-	l := newAppPasswordLogin(u, p)
-	l.OnBackend = true
-	return l, nil
+	return l.byAppPassword(p), nil
 }
 
 const reasonNoAppPassword = "no-app-password"
 
 // openBridged opens the account on the backend for a client whose app password has matched.
-func openBridged(ctx context.Context, r request, bridge Bridge) (mailbox.User, error) {
+func openBridged(ctx context.Context, r request, bridge Bridge) (Login, error) {
 	if r.Identity != "" && r.Identity != r.name {
-		return mailbox.User{}, errMayNotAct
+		return Login{}, errMayNotAct
 	}
 	r.Password = ""
 	r.appPasswordVerified = true

@@ -4,8 +4,6 @@ import (
 	"context"
 	"net/netip"
 	"time"
-
-	"github.com/starling-mail/starling/mailbox"
 )
 
 // Credentials are a user name and a password or token, as sent by a client.
@@ -64,7 +62,7 @@ func (e *RefusedError) Error() string { return e.Err.Error() + ": " + e.Text }
 func (e *RefusedError) Unwrap() error { return e.Err }
 
 // A Verifier checks credentials in place of Upstreams.Verify, see Authenticator.AuthenticateWith.
-type Verifier func(ctx context.Context, remote netip.Addr, name string, c Credentials) (mailbox.User, error)
+type Verifier func(ctx context.Context, remote netip.Addr, name string, c Credentials) (Login, error)
 
 // Upstreams are other servers that verify the logins of their own users. The methods may be called
 // from any number of goroutines.
@@ -82,7 +80,7 @@ type Upstreams interface {
 	// The error is ErrCredentials, ErrDisabled or ErrExpired. It is of kind NoPerm if the user may
 	// not act for c.Identity, and of kind Unavailable, Limit or InUse if the credentials were not
 	// checked.
-	Verify(ctx context.Context, remote netip.Addr, name string, c Credentials) (mailbox.User, error)
+	Verify(ctx context.Context, remote netip.Addr, name string, c Credentials) (Login, error)
 
 	// Mechanisms returns the mechanisms that at least one backend supports: OAuthBearer, XOAuth2,
 	// both or none.

@@ -157,8 +157,8 @@ func TestDisabledThrottle(t *testing.T) {
 func TestMasterLoginIsNotTheUsers(t *testing.T) {
 	a, _, _ := newUpstreamAuth(t, new(bytes.Buffer))
 	c := Credentials{User: "master@far.example", Password: "x", Identity: "bob@far.example"}
-	verify := func(context.Context, netip.Addr, string, Credentials) (mailbox.User, error) {
-		return mailbox.User{Name: c.Identity}, nil
+	verify := func(context.Context, netip.Addr, string, Credentials) (Login, error) {
+		return NewBackendLogin(c.Identity, mailbox.AccountID{}, nil), nil
 	}
 	succeed(t, second(a.AuthenticateWith(t.Context(), testRemote, c, verify)))
 	if !a.HasLoggedIn(c.User, testRemote) || a.HasLoggedIn(c.Identity, testRemote) {

@@ -59,20 +59,24 @@ const (
 // NewLogin returns the login of a user who acts for nobody else.
 func NewLogin(u mailbox.User, method Method) Login {
 	return Login{
-		Name:       u.Name,
-		Account:    u.Account,
-		Aliases:    u.Aliases,
-		Admin:      u.Admin,
-		Method:     method,
-		Hash:       u.Hash(),
-		OnBackend:  method == ByBackend,
-		Credential: u.Credential,
+		Name:    u.Name,
+		Account: u.Account,
+		Aliases: u.Aliases,
+		Admin:   u.Admin,
+		Method:  method,
+		Hash:    u.Hash(),
 	}
 }
 
-// newAppPasswordLogin is NewLogin for a client that has sent the app password p.
-func newAppPasswordLogin(u mailbox.User, p mailbox.AppPassword) Login {
-	l := NewLogin(u, ByAppPassword)
+// NewBackendLogin returns a login that a backend has verified. credential is nil unless the login
+// has opened the account by IMAP.
+func NewBackendLogin(name string, account mailbox.AccountID, credential mailbox.Credential) Login {
+	return Login{Name: name, Account: account, Method: ByBackend, OnBackend: true, Credential: credential}
+}
+
+// byAppPassword returns the login of a client that has sent the app password p.
+func (l Login) byAppPassword(p mailbox.AppPassword) Login {
+	l.Method = ByAppPassword
 	l.Hash = p.Hash
 	l.AppPassword = &p
 	l.Admin = false // a stolen phone must not give access to the mail of others

@@ -75,8 +75,8 @@ func TestEndedCheckDelaysNobody(t *testing.T) {
 		synctest.Test(t, func(t *testing.T) {
 			s := newTestServer(t, func(o *Options) { o.Upstreams = new(fakeUpstreams) })
 			logIn := func(password string, check func() error) error {
-				verify := func(context.Context, netip.Addr, string, Credentials) (mailbox.User, error) {
-					return mailbox.User{Name: "bob@far.example"}, check()
+				verify := func(context.Context, netip.Addr, string, Credentials) (Login, error) {
+					return NewBackendLogin("bob@far.example", mailbox.AccountID{}, nil), check()
 				}
 				return second(s.AuthenticateWith(t.Context(), testRemote, Credentials{User: "bob@far.example", Password: password}, verify))
 			}

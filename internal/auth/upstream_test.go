@@ -28,12 +28,12 @@ type fakeUpstreams struct {
 func (f *fakeUpstreams) Serves(name string) bool { return strings.HasSuffix(name, "@far.example") }
 func (f *fakeUpstreams) Mechanisms() []string    { return []string{XOAuth2} }
 
-func (f *fakeUpstreams) Verify(_ context.Context, _ netip.Addr, name string, c Credentials) (mailbox.User, error) {
+func (f *fakeUpstreams) Verify(_ context.Context, _ netip.Addr, name string, c Credentials) (Login, error) {
 	f.asked, f.names = append(f.asked, c), append(f.names, name)
 	if f.err != nil {
-		return mailbox.User{}, f.err
+		return Login{}, f.err
 	}
-	return mailbox.User{Name: name, Account: f.account}, nil
+	return NewBackendLogin(name, f.account, nil), nil
 }
 
 func newUpstreamAuth(t *testing.T, log *bytes.Buffer) (*Authenticator, *fakeUpstreams, *fakeStore) {

@@ -159,11 +159,8 @@ func (a *Authenticator) verifyBackendUser(ctx context.Context, r request) (Login
 
 // askBackend lets the user's backend check the client's own credentials.
 func askBackend(ctx context.Context, r request) (Login, error) {
-	u, err := r.verify(ctx, r.remote, r.name, r.Credentials)
-	if err != nil {
-		return Login{}, withReason("upstream", err)
-	}
-	return NewLogin(u, ByBackend), nil
+	l, err := r.verify(ctx, r.remote, r.name, r.Credentials)
+	return l, withReason("upstream", err)
 }
 
 // verifyLocalUser checks the credentials of a user whose mail is in the store.

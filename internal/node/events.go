@@ -18,7 +18,6 @@ import (
 	"github.com/starling-mail/starling/internal/events/webhook"
 	"github.com/starling-mail/starling/internal/mailstore"
 	"github.com/starling-mail/starling/internal/network/cafile"
-	"github.com/starling-mail/starling/mailbox"
 )
 
 // webhookGroup is the prefix of the names of the durable groups for webhooks.
@@ -174,7 +173,7 @@ type namedUsers struct {
 }
 
 // Verify implements auth.Upstreams.
-func (n namedUsers) Verify(ctx context.Context, remote netip.Addr, name string, c auth.Credentials) (mailbox.User, error) {
+func (n namedUsers) Verify(ctx context.Context, remote netip.Addr, name string, c auth.Credentials) (auth.Login, error) {
 	u, err := n.Upstreams.Verify(ctx, remote, name, c)
 	if err == nil {
 		n.names.set(u.Account, u.Name)

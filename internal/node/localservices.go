@@ -67,7 +67,7 @@ func (n *storeStage) confirmation(login auth.Login) func(context.Context) error 
 	used := func(hash string) bool { return hash == login.Hash }
 	return func(ctx context.Context) error {
 		u, err := n.local.User(ctx, login.Name)
-		switch logincheck.Compare(ctx, n.local, &login, used, u, err) {
+		switch logincheck.Compare(ctx, n.local, logincheck.Of(&login), used, u, err) {
 		case logincheck.Valid:
 			return nil
 		case logincheck.Unknown:

@@ -174,5 +174,5 @@ func (r *passthroughLogins) outdated(ctx context.Context, login *auth.Login) boo
 func (r *passthroughLogins) valid(ctx context.Context, login auth.Login, used logincheck.Used) bool {
 	login.Admin = false // the role gives these sessions no rights
 	u, err := r.node.local.User(ctx, login.Name)
-	return logincheck.Compare(ctx, r.node.local, &login, used, u, err) == logincheck.Valid
+	return logincheck.Compare(ctx, r.node.local, logincheck.Of(&login), used, u, err) == logincheck.Valid
 }

@@ -58,7 +58,7 @@ func (n *storeStage) findUser(ctx context.Context, name string) (mailbox.User, e
 	if err == nil {
 		normal = a.Name
 	}
-	return mailbox.User{Name: normal, Account: upstream.NameID(normal)}, err
+	return mailbox.UpstreamUser(normal, upstream.NameID(normal)), err
 }
 
 // sourceAccess implements push.Options.Access.

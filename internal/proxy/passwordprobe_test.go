@@ -11,7 +11,6 @@ import (
 
 	"github.com/starling-mail/starling/internal/auth"
 	"github.com/starling-mail/starling/internal/auth/passwordprobe"
-	"github.com/starling-mail/starling/mailbox"
 )
 
 // TestPasswordProbes: the server checks only bob's password.
@@ -52,7 +51,7 @@ func TestPasswordProbes(t *testing.T) {
 		} {
 			u, err := p.logIn(netip.MustParseAddr("203.0.113.7"), step.user, "secret")
 			if err == nil {
-				p.endLogin(mailbox.User{Account: u.Account, Credential: u.Credential})
+				p.endLogin(u)
 			}
 			mu.Lock()
 			if !errors.Is(err, step.want) || len(probes) != step.probes {
@@ -108,7 +107,7 @@ func TestProbeOfUnlistedUser(t *testing.T) {
 		p := start(t, "address = '"+server+"'\ntls = 'none'", passwdFile(t, c.lookup))
 		u, err := p.logIn(client, c.user, "any")
 		if err == nil {
-			p.endLogin(mailbox.User{Account: u.Account, Credential: u.Credential})
+			p.endLogin(u)
 		}
 		if !errors.Is(err, c.want) {
 			t.Errorf("%+v: %v", c, err)

@@ -37,16 +37,16 @@ func (p *Proxy) PassThrough(
 	connect passthrough.ConnectFunc,
 ) (*passthrough.Target, error) {
 	var target *passthrough.Target // on a backend
-	verify := func(ctx context.Context, remote netip.Addr, name string, c auth.Credentials) (_ mailbox.User, err error) {
+	verify := func(ctx context.Context, remote netip.Addr, name string, c auth.Credentials) (_ auth.Login, err error) {
 		login := Login{Name: name, Remote: remote, Credentials: c}
 		target, err = p.connectUpstream(ctx, login, connect)
 		if p.isPenalty(login, err) { // it is delayed and logged like the guesses before it
-			return mailbox.User{}, fmt.Errorf("%w: %w", auth.ErrCredentials, err)
+			return auth.Login{}, fmt.Errorf("%w: %w", auth.ErrCredentials, err)
 		}
 		if err != nil {
-			return mailbox.User{}, err
+			return auth.Login{}, err
 		}
-		return mailbox.User{Name: target.Login.Name, Account: target.Login.Account}, nil
+		return target.Login, nil
 	}
 	login, err := a.AuthenticateWith(ctx, remote, c, verify)
 	if err != nil {
@@ -106,7 +106,7 @@ func (p *Proxy) connectRoute(ctx context.Context, r *Route, l Login, connect pas
 	if err != nil {
 		return nil, unavailable(err)
 	}
-	t.Login = auth.NewLogin(r.user(), auth.ByBackend)
+	t.Login = auth.NewBackendLogin(r.Name, r.ID(), nil)
 	t.Upstream = r.Upstream.Name
 	renamedByLookup := r.found.User != ""
 	if renamedByLookup {
@@ -182,21 +182,21 @@ func (p *Proxy) targetCredentials(
 }
 
 // Check is an auth.Verifier for mail servers that only ask whether a user may send mail.
-func (p *Proxy) Check(ctx context.Context, remote netip.Addr, name string, c auth.Credentials) (mailbox.User, error) {
+func (p *Proxy) Check(ctx context.Context, remote netip.Addr, name string, c auth.Credentials) (auth.Login, error) {
 	l := Login{Name: name, Remote: remote, Credentials: c}
 	r, err := p.account(ctx, l)
 	if err == nil && !r.Verified {
 		err = p.verifyOnly(ctx, l)
 	}
 	if err != nil {
-		return mailbox.User{}, err
+		return auth.Login{}, err
 	}
-	return r.user(), nil
+	return auth.NewBackendLogin(r.Name, r.ID(), nil), nil
 }
 
 // user returns the account's user for other packages than upstream.
 func (a *Account) user() mailbox.User {
-	return mailbox.User{Name: a.Name, Account: upstream.AccountID(a.Upstream.Name, a.storeName)}
+	return mailbox.UpstreamUser(a.Name, upstream.AccountID(a.Upstream.Name, a.storeName))
 }
 
 // target returns a passthrough service of a backend, without a user.

@@ -34,10 +34,33 @@ type Users interface {
 	User(ctx context.Context, name string) (mailbox.User, error)
 }
 
+// A Login has the fields of an auth.Login that decide whether it is still valid. Idle IMAP connections
+// keep only these, so a new field needs a place in imapserver too.
+type Login struct {
+	Name        string
+	Account     mailbox.AccountID
+	UsedAliases []string
+	Admin       bool
+	Agent       *auth.Agent
+	OnBackend   bool
+}
+
+// Of returns the part of a login that Compare reads.
+func Of(l *auth.Login) Login {
+	return Login{
+		Name:        l.Name,
+		Account:     l.Account,
+		UsedAliases: l.UsedAliases,
+		Admin:       l.Admin,
+		Agent:       l.Agent,
+		OnBackend:   l.OnBackend,
+	}
+}
+
 // Compare tells whether the client could log in again in the same way, and would get the same
 // rights. u and err are the result of looking up the user. users is asked only for an Agent. If used
 // is nil, passwords are not compared.
-func Compare(ctx context.Context, users Users, l *auth.Login, used Used, u mailbox.User, err error) Verdict {
+func Compare(ctx context.Context, users Users, l Login, used Used, u mailbox.User, err error) Verdict {
 	switch {
 	case mailbox.KindOf(err) == mailbox.NonExistent:
 		return Removed
@@ -67,8 +90,8 @@ func Compare(ctx context.Context, users Users, l *auth.Login, used Used, u mailb
 
 func compareAgent(ctx context.Context, users Users, agent *auth.Agent, used Used) Verdict {
 	u, err := users.User(ctx, agent.Name)
-	own := auth.Login{Name: agent.Name, Account: agent.Account, Admin: true}
-	verdict := Compare(ctx, users, &own, used, u, err)
+	own := Login{Name: agent.Name, Account: agent.Account, Admin: true}
+	verdict := Compare(ctx, users, own, used, u, err)
 	if verdict == Valid || verdict == Unknown {
 		return verdict
 	}

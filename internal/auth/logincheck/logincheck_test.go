@@ -23,8 +23,8 @@ func TestCompare(t *testing.T) {
 	used := func(hash string) bool { return hash == "hash" }
 	ada := mailbox.User{Name: "ada", Account: mailbox.AccountID{1}, Password: "hash", Aliases: []string{"used", "other"}}
 	root := mailbox.User{Name: "root", Account: mailbox.AccountID{2}, Password: "hash", Aliases: ada.Aliases, Admin: true}
-	own := &auth.Login{Name: "root", Account: root.Account, UsedAliases: []string{"used"}, Admin: true}
-	forAda := &auth.Login{Name: "ada", Account: ada.Account, Agent: &auth.Agent{Name: root.Name, Account: root.Account}}
+	own := Login{Name: "root", Account: root.Account, UsedAliases: []string{"used"}, Admin: true}
+	forAda := Login{Name: "ada", Account: ada.Account, Agent: &auth.Agent{Name: root.Name, Account: root.Account}}
 	for name, c := range map[string]struct {
 		change           func(*oneUser)
 		own, user, agent Verdict

@@ -5,6 +5,7 @@ import (
 	"slices"
 	"sync/atomic"
 
+	"github.com/starling-mail/starling/internal/auth"
 	"github.com/starling-mail/starling/internal/mailstore"
 	"github.com/starling-mail/starling/internal/proxy/upstream"
 	"github.com/starling-mail/starling/mailbox"
@@ -20,7 +21,7 @@ type subscription struct {
 	account  *account
 	names    []string // and patterns
 	reserved int      // connections
-	user     mailbox.User
+	user     auth.Login
 	ended    atomic.Bool // it must log in again
 
 	stop func() // nil until a poll has succeeded

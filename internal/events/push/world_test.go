@@ -222,9 +222,9 @@ func (w *world) change(c mailbox.UserChange) {
 
 // seal returns the fingerprint of a login of the world's user.
 func (w *world) seal() uint64 {
-	method := auth.ByPassword
+	login := auth.NewLogin(w.user, auth.ByPassword)
 	if w.user.OnUpstream() {
-		method = auth.ByBackend
+		login = auth.NewBackendLogin(w.user.Name, w.user.Account, nil)
 	}
-	return w.Seal(new(auth.NewLogin(w.user, method)), auth.Credentials{})
+	return w.Seal(&login, auth.Credentials{})
 }

@@ -47,14 +47,19 @@ func (f *fixture) need(a mailstore.Ability) {
 	}
 }
 
+// A Remote is a store whose AddUser logs in to an account on another server.
+type Remote interface {
+	CredentialOf(mailbox.AccountID) mailbox.Credential
+}
+
 // logIn records the credential of an account on another server.
-func (f *fixture) logIn(u mailbox.User) {
+func (f *fixture) logIn(account mailbox.AccountID, credential mailbox.Credential) {
 	if f.credentials == nil {
 		f.credentials = map[mailbox.AccountID]mailbox.Credential{}
-		f.ctx = mailbox.WithCredential(f.ctx, u.Credential)
-		f.traits = f.store.Traits(u.Account, u.Credential)
+		f.ctx = mailbox.WithCredential(f.ctx, credential)
+		f.traits = f.store.Traits(account, credential)
 	}
-	f.credentials[u.Account] = u.Credential
+	f.credentials[account] = credential
 }
 
 // as returns the context of an account's client.

@@ -263,8 +263,8 @@ func (f *fixture) account() mailbox.AccountID {
 	f.Helper()
 	u, err := f.store.AddUser(f.ctx, mailbox.User{Name: fmt.Sprint("user", f.users.Add(1))}, nil)
 	f.must(err)
-	if u.Credential != nil {
-		f.logIn(u)
+	if remote, ok := f.store.(Remote); ok {
+		f.logIn(u.Account, remote.CredentialOf(u.Account))
 	}
 	return u.Account
 }

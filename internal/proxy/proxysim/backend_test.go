@@ -20,6 +20,7 @@ import (
 	"github.com/starling-mail/starling/internal/auth"
 	"github.com/starling-mail/starling/internal/mailstore"
 	"github.com/starling-mail/starling/internal/mailstore/memory"
+	"github.com/starling-mail/starling/internal/testsupport/fakes"
 	"github.com/starling-mail/starling/internal/testsupport/imaptest"
 	"github.com/starling-mail/starling/mailbox"
 )
@@ -67,8 +68,8 @@ func newBackend(t *testing.T, s *scenario) *backend {
 			t.Fatal(err)
 		}
 	}
-	verify := func(ctx context.Context, _ netip.Addr, c auth.Credentials) (mailbox.User, error) {
-		return store.User(ctx, c.User)
+	verify := func(ctx context.Context, _ netip.Addr, c auth.Credentials) (auth.Login, error) {
+		return fakes.LoginOf(store.User(ctx, c.User))
 	}
 	b.store = store
 	b.server = imaptest.NewListener()

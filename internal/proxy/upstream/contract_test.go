@@ -4,6 +4,7 @@ import (
 	"context"
 	"fmt"
 	"maps"
+	"sync"
 	"sync/atomic"
 	"testing"
 	"time"
@@ -24,6 +25,7 @@ type contractStore struct {
 	*Store
 	next func() string // returns an unused user name of the server
 	others
+	credentials sync.Map // by account
 }
 
 // others has the methods of stores that keep mail themselves.
@@ -37,8 +39,15 @@ func (s *contractStore) ForMailbox(ctx context.Context, _ mailbox.AccountID, box
 
 // AddUser logs in as one of the server's users.
 func (s *contractStore) AddUser(ctx context.Context, _ mailbox.User, _ []mailstore.NewMailbox) (mailbox.User, error) {
-	name := s.next()
-	return s.LogInAs(ctx, name, "secret")
+	l, err := s.LogInAs(ctx, s.next(), "secret")
+	s.credentials.Store(l.Account, l.Credential)
+	return mailbox.User{Name: l.Name, Account: l.Account}, err
+}
+
+// CredentialOf implements storetest.Remote.
+func (s *contractStore) CredentialOf(account mailbox.AccountID) mailbox.Credential {
+	credential, _ := s.credentials.Load(account)
+	return credential.(mailbox.Credential)
 }
 
 // notForProxies has the guarantees and the tests of storetest that no proxy can pass, by their

@@ -5,6 +5,7 @@ import (
 	"net/netip"
 
 	"github.com/starling-mail/starling/eventbus"
+	"github.com/starling-mail/starling/internal/auth"
 	"github.com/starling-mail/starling/internal/proxy/imapclient"
 	"github.com/starling-mail/starling/mailbox"
 )
@@ -43,6 +44,6 @@ func (o *StoreOptions) ConnectBus(bus *eventbus.Bus) {
 }
 
 // LogInAs logs in a client without an address.
-func (s *Store) LogInAs(ctx context.Context, name, password string) (mailbox.User, error) {
+func (s *Store) LogInAs(ctx context.Context, name, password string) (auth.Login, error) {
 	return s.LogIn(ctx, s.LoginOf(netip.Addr{}, name, password))
 }

@@ -13,6 +13,7 @@ import (
 
 	"github.com/rs/zerolog"
 
+	"github.com/starling-mail/starling/internal/auth"
 	"github.com/starling-mail/starling/internal/proxy/imapclient"
 	"github.com/starling-mail/starling/internal/testsupport/imaptest"
 	"github.com/starling-mail/starling/mailbox"
@@ -122,7 +123,7 @@ func (f *fleet) logOut(id mailbox.AccountID) {
 }
 
 // logIn repeats a login some times while the user moves, as loginroute.Router does.
-func (f *fleet) logIn(ctx context.Context, user, password string) (mailbox.User, error) {
+func (f *fleet) logIn(ctx context.Context, user, password string) (auth.Login, error) {
 	for range 8 {
 		l := f.LoginOf(netip.MustParseAddr("192.0.2.7"), user, password)
 		f.route(&l)
@@ -131,10 +132,10 @@ func (f *fleet) logIn(ctx context.Context, user, password string) (mailbox.User,
 			return u, err
 		}
 	}
-	return mailbox.User{}, unavailable(ErrMoved)
+	return auth.Login{}, unavailable(ErrMoved)
 }
 
-func (f *fleet) client(user, password string) (mailbox.User, error) {
+func (f *fleet) client(user, password string) (auth.Login, error) {
 	u, err := f.logIn(f.T.Context(), user, password)
 	if err == nil {
 		f.mu.Lock()
@@ -144,7 +145,7 @@ func (f *fleet) client(user, password string) (mailbox.User, error) {
 	return u, err
 }
 
-func (f *fleet) leave(u mailbox.User) {
+func (f *fleet) leave(u auth.Login) {
 	id := u.Account
 	f.mu.Lock()
 	n := f.logins[id]

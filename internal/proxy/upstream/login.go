@@ -5,6 +5,7 @@ import (
 	"errors"
 	"fmt"
 
+	"github.com/starling-mail/starling/internal/auth"
 	"github.com/starling-mail/starling/internal/proxy/connpool"
 	"github.com/starling-mail/starling/internal/proxy/imapclient"
 	"github.com/starling-mail/starling/internal/proxy/loginroute"
@@ -34,12 +35,12 @@ var ErrMoved = loginroute.ErrMoved
 // ServerText then has an answer that the client must not get. The error has the kind NoPerm if the user may
 // not act for the account's user, and Unavailable, Limit or InUse if the credentials were not checked. It
 // may also be ErrMoved.
-func (s *Store) LogIn(ctx context.Context, l RoutedLogin) (u mailbox.User, err error) {
+func (s *Store) LogIn(ctx context.Context, l RoutedLogin) (u auth.Login, err error) {
 	err = s.atServer(ctx, &l, func(ctx context.Context, sv *server, af *affinity) error {
 		u, err = s.logInAt(ctx, sv, af, &l)
 		if err == nil && af != nil && !af.admits() {
 			s.EndLogin(u.Account)
-			u, err = mailbox.User{}, ErrMoved
+			u, err = auth.Login{}, ErrMoved
 		}
 		return err
 	})
@@ -104,13 +105,13 @@ func (sv *server) poolOf(af *affinity) *connpool.Server {
 }
 
 // logInAt logs in, and opens the account.
-func (s *Store) logInAt(ctx context.Context, sv *server, af *affinity, l *RoutedLogin) (mailbox.User, error) {
+func (s *Store) logInAt(ctx context.Context, sv *server, af *affinity, l *RoutedLogin) (auth.Login, error) {
 	a, err := sv.poolOf(af).Login(ctx, l.Account, l.Login)
 	if err != nil && l.Verified && imapclient.LoginRefused(err) {
-		return mailbox.User{}, unavailable(fmt.Errorf("%w: %v", loginroute.ErrLookupCredentials, err))
+		return auth.Login{}, unavailable(fmt.Errorf("%w: %v", loginroute.ErrLookupCredentials, err))
 	}
 	if err != nil {
-		return mailbox.User{}, loginRefusal(err)
+		return auth.Login{}, loginRefusal(err)
 	}
 	if af != nil {
 		af.keepFor(a)
@@ -121,12 +122,12 @@ func (s *Store) logInAt(ctx context.Context, sv *server, af *affinity, l *Routed
 	cr := a.CredentialOf(l.Login)
 	if cr == nil {
 		a.Release()
-		return mailbox.User{}, unavailable(errAccountClosed)
+		return auth.Login{}, unavailable(errAccountClosed)
 	}
 	if err := s.beginLogin(ctx, sv, af, l, a, cr); err != nil {
-		return mailbox.User{}, err
+		return auth.Login{}, err
 	}
-	return mailbox.User{Name: l.User, Account: AccountID(sv.o.Name, l.Account), Credential: cr}, nil
+	return auth.NewBackendLogin(l.User, AccountID(sv.o.Name, l.Account), cr), nil
 }
 
 // Revoke ends the clients and the connections of an account, if it is open.

@@ -33,7 +33,7 @@ func (s *Store) Answer(_ context.Context, from string, request []byte) ([]byte, 
 // Never reuse the lower values, which had other meanings.
 const needRoom = 3
 
-// roomPadding has no content, but nodes of 0.17.0 reject a request without it.
+// roomPadding is the number of empty bytes that nodes of 0.18.0 still append.
 const roomPadding = 32
 
 // roomMaker returns the connpool.Options.MakeRoom of a backend. It does not wait for slow nodes once one
@@ -41,7 +41,7 @@ const roomPadding = 32
 func (s *Store) roomMaker(upstream string) func(context.Context, string) bool {
 	return func(ctx context.Context, account string) bool {
 		id := AccountID(upstream, account)
-		request := slices.Concat([]byte{nodemsg.Verify, needRoom}, id[:], make([]byte, roomPadding))
+		request := slices.Concat([]byte{nodemsg.Verify, needRoom}, id[:])
 		ctx, cancel := context.WithCancel(ctx)
 		defer cancel()
 		answers := nodemsg.AskAll(s.o.Peers.Others(), func(node string) bool {

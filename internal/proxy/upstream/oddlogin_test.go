@@ -8,6 +8,7 @@ import (
 	"testing/synctest"
 	"time"
 
+	"github.com/starling-mail/starling/internal/auth"
 	"github.com/starling-mail/starling/internal/mailstore"
 	"github.com/starling-mail/starling/internal/proxy/connpool"
 	"github.com/starling-mail/starling/internal/proxy/imapclient"
@@ -184,7 +185,7 @@ func TestLoginAgain(t *testing.T) {
 func TestActing(t *testing.T) {
 	const ada, boss = `LOGIN "ada" "secret"`, "AUTHENTICATE PLAIN YWRhAGJvc3MAc2VjcmV0"
 	oddServer(t, "SASL-IR", nil, nil, func(s *testStore, st *scriptedServer) {
-		logins := map[string]mailbox.User{}
+		logins := map[string]auth.Login{}
 		acting := s.adaLogin("")
 		acting.Name = "boss"
 		acting.Login = connpool.Login{Auth: imapclient.SASLPlain("ada", "boss", "secret"), Acting: true}

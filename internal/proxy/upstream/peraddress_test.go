@@ -8,8 +8,8 @@ import (
 
 	"github.com/rs/zerolog"
 
+	"github.com/starling-mail/starling/internal/auth"
 	"github.com/starling-mail/starling/internal/testsupport/testwait"
-	"github.com/starling-mail/starling/mailbox"
 )
 
 // TestFewPerAddress logs in more users than the server allows connections from one address. All
@@ -25,7 +25,7 @@ func TestFewPerAddress(t *testing.T) {
 		s := &testStore{T: t}
 		s.Store, s.bus = openWithBus(t, StoreOptions{Servers: []ServerOptions{options(st.o.Dialer)}, Log: zerolog.New(log)})
 		defer s.Close()
-		var logins []mailbox.User
+		var logins []auth.Login
 		for i := range users {
 			name := fmt.Sprint("user", i)
 			u, err := s.LogInAs(s.Context(), name, "secret")

@@ -9,6 +9,7 @@ import (
 	"sync"
 	"sync/atomic"
 
+	"github.com/starling-mail/starling/internal/auth"
 	"github.com/starling-mail/starling/internal/frontend/ending"
 	"github.com/starling-mail/starling/internal/mailstore"
 	"github.com/starling-mail/starling/internal/proxy/connpool"
@@ -71,7 +72,7 @@ func NewRelays(s *Store) *Relays {
 
 // LogIn is like Store.LogIn, but the user's Credential has the connection that has logged in. The
 // caller ends the login by Release of the Credential, and not by EndLogin.
-func (r *Relays) LogIn(ctx context.Context, l RoutedLogin) (u mailbox.User, err error) {
+func (r *Relays) LogIn(ctx context.Context, l RoutedLogin) (u auth.Login, err error) {
 	err = r.store.atServer(ctx, &l, func(ctx context.Context, sv *server, af *affinity) error {
 		session, err := r.connect(ctx, sv, af, &l)
 		if err != nil {
@@ -81,7 +82,7 @@ func (r *Relays) LogIn(ctx context.Context, l RoutedLogin) (u mailbox.User, err 
 			session.Release(nil)
 			return ErrMoved
 		}
-		u = mailbox.User{Name: l.User, Account: session.account.id, Credential: session}
+		u = auth.NewBackendLogin(l.User, session.account.id, session)
 		return nil
 	})
 	return u, err

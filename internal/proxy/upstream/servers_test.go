@@ -20,6 +20,7 @@ import (
 	"github.com/starling-mail/starling/e2e/testhost"
 	"github.com/starling-mail/starling/e2e/upstreamtest"
 	"github.com/starling-mail/starling/eventbus"
+	"github.com/starling-mail/starling/internal/auth"
 	"github.com/starling-mail/starling/internal/format/uidset"
 	"github.com/starling-mail/starling/internal/mailstore"
 	"github.com/starling-mail/starling/internal/proxy/connpool"
@@ -71,7 +72,7 @@ func openTestStore(t *testing.T, o ServerOptions) *testStore {
 }
 
 // use makes the helpers act as a client of this login.
-func (s *testStore) use(u mailbox.User) {
+func (s *testStore) use(u auth.Login) {
 	s.accountID = u.Account
 	s.credential = u.Credential
 }

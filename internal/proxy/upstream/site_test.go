@@ -25,6 +25,7 @@ import (
 	"github.com/starling-mail/starling/internal/proxy/connpool"
 	"github.com/starling-mail/starling/internal/proxy/imapclient"
 	"github.com/starling-mail/starling/internal/proxy/upstream"
+	"github.com/starling-mail/starling/internal/testsupport/fakes"
 	"github.com/starling-mail/starling/internal/testsupport/imaptest"
 	"github.com/starling-mail/starling/internal/testsupport/testwait"
 	"github.com/starling-mail/starling/mailbox"
@@ -144,14 +145,14 @@ func (s *site) newOwner(password string) {
 		s.Fatal(err)
 	}
 	ln := imaptest.NewListener()
-	upstreamtest.Serve(s.T, ln, upstreamtest.Server{Store: store, Bus: bus, Verify: func(ctx context.Context, _ netip.Addr, c auth.Credentials) (mailbox.User, error) {
+	upstreamtest.Serve(s.T, ln, upstreamtest.Server{Store: store, Bus: bus, Verify: func(ctx context.Context, _ netip.Addr, c auth.Credentials) (auth.Login, error) {
 		s.mu.Lock()
 		defer s.mu.Unlock()
 		if c.Password != "toor" && !slices.Contains(s.passwords, c.Password) {
 			s.refused++
-			return mailbox.User{}, auth.ErrCredentials
+			return auth.Login{}, auth.ErrCredentials
 		}
-		return store.User(ctx, "ada")
+		return fakes.LoginOf(store.User(ctx, "ada"))
 	}})
 	s.set(func() { s.server, s.passwords = ln, []string{password} })
 }
@@ -285,12 +286,12 @@ func (n *siteNode) start(change func(*upstream.ServerOptions)) {
 	}
 	store := upstream.Open(upstream.StoreOptions{Publish: n.publish, Here: n.bus.Deliver, Hints: n.publish, Listen: n.listen, Peers: n, NoWebhooks: !n.site.webhooks, Log: zerolog.Nop(), Servers: []upstream.ServerOptions{o}})
 	n.site.set(func() { n.store = store })
-	verify := func(ctx context.Context, remote netip.Addr, c auth.Credentials) (mailbox.User, error) {
+	verify := func(ctx context.Context, remote netip.Addr, c auth.Credentials) (auth.Login, error) {
 		l := store.LoginOf(remote, c.User, c.Password)
 		if route := n.site.route; route != nil {
 			if err := route(&l, c.Password); err != nil {
 				store.Refused(l)
-				return mailbox.User{}, err
+				return auth.Login{}, err
 			}
 		}
 		u, err := store.LogIn(ctx, l)

@@ -7,6 +7,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/starling-mail/starling/internal/auth"
 	"github.com/starling-mail/starling/internal/mailstore"
 	"github.com/starling-mail/starling/mailbox"
 )
@@ -20,7 +21,7 @@ type subscription struct {
 }
 
 // logIn opens ada's account at a node, without a client.
-func (s *site) logIn(node int) mailbox.User {
+func (s *site) logIn(node int) auth.Login {
 	s.Helper()
 	user, err := s.nodes[node].store.LogInAs(s.Context(), "ada", "secret")
 	if err != nil {
@@ -34,7 +35,7 @@ func (s *site) subscribe(node int, in mailstore.Interest) *subscription {
 	return s.subscribeAs(s.logIn(node), node, in)
 }
 
-func (s *site) subscribeAs(user mailbox.User, node int, in mailstore.Interest) *subscription {
+func (s *site) subscribeAs(user auth.Login, node int, in mailstore.Interest) *subscription {
 	s.Helper()
 	ctx := mailbox.WithCredential(s.Context(), user.Credential)
 	sub := &subscription{site: s}

@@ -24,11 +24,8 @@ func (PlainLogins) AllBackendsDown(context.Context) bool { return false }
 
 // LoginOf turns the result of looking up a user into that of a login with the user's own password.
 func LoginOf(u mailbox.User, err error) (auth.Login, error) {
-	switch {
-	case err != nil:
+	if err != nil {
 		return auth.Login{}, err
-	case u.OnUpstream():
-		return auth.NewLogin(u, auth.ByBackend), nil
 	}
 	return auth.NewLogin(u, auth.ByPassword), nil
 }
