@@ -6,10 +6,8 @@ import (
 	"os"
 
 	"github.com/starling-mail/starling/eventbus"
-	"github.com/starling-mail/starling/internal/admin/sievescripts"
 	"github.com/starling-mail/starling/internal/config"
 	"github.com/starling-mail/starling/internal/node"
-	"github.com/starling-mail/starling/internal/setup"
 	"github.com/starling-mail/starling/internal/telemetry/serverlog"
 	"github.com/starling-mail/starling/mailbox"
 )
@@ -37,7 +35,6 @@ func Run(ctx context.Context, file string, started func(*Node) error) error {
 		Log:       log,
 		SetLevel:  level.Set,
 		Listeners: true,
-		Scripts:   func() *sievescripts.Dir { return setup.Scripts(c, file) },
 	}
 	return node.Serve(ctx, c, o, func(s *node.Server) error { return started(&Node{server: s}) })
 }

@@ -10,11 +10,9 @@ import (
 	"github.com/rs/zerolog"
 
 	"github.com/starling-mail/starling/internal/admin"
-	"github.com/starling-mail/starling/internal/admin/sievescripts"
 	"github.com/starling-mail/starling/internal/base/pause"
 	"github.com/starling-mail/starling/internal/config"
 	"github.com/starling-mail/starling/internal/node"
-	"github.com/starling-mail/starling/internal/setup"
 	"github.com/starling-mail/starling/internal/telemetry/serverlog"
 	"github.com/starling-mail/starling/mailbox"
 )
@@ -114,9 +112,6 @@ func openControl(ctx context.Context, c *config.Config, a *app) (*admin.Service,
 		}
 		log, _ := serverlog.New(unguarded(a.stderr), config.Server{LogFormat: "console", LogLevel: zerolog.LevelWarnValue})
 		s, err := node.OpenAdmin(ctx, c, log)
-		if err == nil {
-			s.Scripts = func() *sievescripts.Dir { return setup.Scripts(c, a.configFile) }
-		}
 		if mailbox.KindOf(err) != mailbox.InUse {
 			return s, err
 		}

@@ -10,6 +10,7 @@ import (
 	"github.com/starling-mail/starling/internal/admin"
 	"github.com/starling-mail/starling/internal/admin/addresslist"
 	"github.com/starling-mail/starling/internal/base/display"
+	"github.com/starling-mail/starling/internal/node"
 )
 
 // nameLists is a repeatable flag whose values are for splitNames. pflag's stringSlice would cut a display
@@ -73,8 +74,8 @@ func (a *app) isStoredName(text string) bool {
 	if text == "" || strings.Count(text, "@") > 1 {
 		return false
 	}
-	_, err := a.do(admin.Origin{User: text})
-	return err == nil
+	u, _ := a.userNamed(text) // the command itself reports a failing store
+	return u != nil
 }
 
 // reportingVacantRights makes a command warn of the rights of the names that it takes from users.
@@ -109,4 +110,33 @@ func vacantText(r admin.VacantRights) string {
 	const format = `%[1]s still has the rights %[2]s on the mailbox %[3]q of %[4]s, and the next user with this name gets them; ` +
 		`"imapd acl delete" removes them`
 	return fmt.Sprintf(format, r.Who, r.Rights, r.Mailbox, r.Owner)
+}
+
+// userNamed returns the user with this login name or alias, or nil.
+func (a *app) userNamed(name string) (*admin.User, error) {
+	name = a.normalized(name)
+	users, err := a.do(admin.ListUsers{})
+	for _, u := range users {
+		if u.Name == name || slices.Contains(u.Aliases, name) {
+			return &u, nil
+		}
+	}
+	return nil, err
+}
+
+// normalized returns a name as the store has it, or unchanged if it is invalid.
+func (a *app) normalized(name string) string {
+	c, err := a.config()
+	if err != nil {
+		return name
+	}
+	names, err := node.Normalizer(c)
+	if err != nil {
+		return name
+	}
+	normal, err := names.Normalize(name)
+	if err != nil {
+		return name
+	}
+	return normal
 }

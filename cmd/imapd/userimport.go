@@ -13,7 +13,6 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/starling-mail/starling/internal/admin"
-	"github.com/starling-mail/starling/internal/admin/sievescripts"
 	"github.com/starling-mail/starling/internal/admin/userlist"
 	"github.com/starling-mail/starling/internal/auth"
 	"github.com/starling-mail/starling/internal/base/display"
@@ -100,9 +99,6 @@ func (a *app) importUserList(list *userlist.List, f userImport) error {
 		a.sumUp(list.Users, actions, "; dry run: nothing was changed")
 		return nil
 	}
-	if err := a.setAsideLeftScripts(); err != nil {
-		return err
-	}
 	show := a.newProgress(int64(len(list.Users)), "users")
 	defer show.finish()
 	done := 0
@@ -116,9 +112,6 @@ func (a *app) importUserList(list *userlist.List, f userImport) error {
 		if err != nil {
 			return fmt.Errorf("%w\nImported so far: %s. "+
 				"To continue, run the command again with --existing skip", err, display.Count(done, "user"))
-		}
-		if err := a.followScripts(func(s *sievescripts.Dir) error { return s.KeepImportedLinks(listings) }); err != nil {
-			return err
 		}
 		done += len(batch)
 		show.add("users", int64(len(batch)))

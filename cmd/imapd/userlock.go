@@ -67,8 +67,7 @@ func (a *app) userEnable() *cobra.Command {
 
 // loginRoute returns the route of a user for warnings, and the zero route after an error.
 func (a *app) loginRoute(user string) admin.LoginRoute {
-	route, _ := a.do(admin.GetLoginRoute{User: user})    // the command itself has succeeded
-	route.Sieve = route.Sieve || a.sieveScripts() != nil // root may see more than the server
+	route, _ := a.do(admin.GetLoginRoute{User: user}) // the command itself has succeeded
 	return route
 }
 

@@ -48,8 +48,8 @@ func (r LoginRoute) OwnPasswordNote() string {
 	return "the backend " + r.Backend + " checks the user's own password, which stays valid until you change it there"
 }
 
-// OtherAccessNotes name the access that a user keeps after a lock or a kick: through another name, at the
-// MTA, or at the Dovecot that filters mail.
+// OtherAccessNotes name the access that a user keeps after a lock or a kick: through another name, or at
+// the MTA.
 func (r LoginRoute) OtherAccessNotes(user string) (notes []string) {
 	if len(r.OtherHolders) > 0 {
 		notes = append(notes, "because of strip_domain, the app passwords of "+quoteNames(r.OtherHolders)+
@@ -58,10 +58,6 @@ func (r LoginRoute) OtherAccessNotes(user string) (notes []string) {
 	if r.MTASubmission {
 		notes = append(notes, "your MTA serves submission itself, so its open connections can go on sending: "+
 			"see docs/guides/users.md#end-a-users-access")
-	}
-	if r.Sieve {
-		const format = `POP3 and ManageSieve sessions at Dovecot stay open: run "doveadm kick %s"`
-		notes = append(notes, fmt.Sprintf(format, display.ShellWord(user)))
 	}
 	return notes
 }

@@ -64,6 +64,6 @@ func (s *Service) editAliases(ctx context.Context, user string, edit func(presen
 		if err != nil {
 			return err
 		}
-		return s.onlyIf(sameNames(u)).guarded().SetAliases(ctx, u.Name, edit(u.Aliases))
+		return s.onlyIf(sameNames(u)).Accounts.SetAliases(ctx, u.Name, edit(u.Aliases))
 	})
 }

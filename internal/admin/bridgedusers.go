@@ -44,7 +44,7 @@ func (s *Service) addBridgedUser(ctx context.Context, name string) error {
 	}
 	u, err := s.Store.User(ctx, name)
 	if mailbox.KindOf(err) == mailbox.NonExistent {
-		_, err = s.guarded().Add(ctx, auth.NewUser{Name: name})
+		_, err = s.Accounts.Add(ctx, auth.NewUser{Name: name})
 		if mailbox.KindOf(err) != mailbox.AlreadyExists {
 			return err
 		}

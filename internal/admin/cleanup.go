@@ -50,3 +50,10 @@ type ResumeCleanup struct{}
 func (ResumeCleanup) do(ctx context.Context, s *Service) (None, error) {
 	return None{}, s.Store.ResumeCleanup(ctx)
 }
+
+// setEntry sets the value of an entry. An empty one deletes it.
+func setEntry(ctx context.Context, entries mailstore.Entries, kind string, account mailbox.AccountID, key, value string) error {
+	return entries.ChangeEntry(ctx, kind, account, key, func([]byte) ([]byte, []mailbox.Event, error) {
+		return []byte(value), nil, nil
+	})
+}

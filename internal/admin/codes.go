@@ -15,7 +15,6 @@ const (
 	CodeProtected        Code = "protected"
 	CodeManagedElsewhere Code = "managed_elsewhere"
 	CodeMigrating        Code = "migrating"
-	CodeScriptsLeft      Code = "scripts_left"
 )
 
 // A CodedError is an error of kind Cannot with a Code.

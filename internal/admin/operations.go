@@ -37,8 +37,6 @@ var operations = []handler{
 	answers[RestoreUser]("POST /v1/removed/{user}", "user restore"),
 	answers[DeleteRemoved]("DELETE /v1/removed/{user}", "user remove"),
 	answers[RestoreUserFrom]("POST /v1/backups/user", "user restore"),
-	answers[Origin]("GET /v1/users/{user}/origin", ""),
-	answers[LeftScripts]("POST /v1/left-scripts", ""), // a part of other commands
 
 	answers[GetScripts]("GET /v1/users/{user}/sieve", ""),
 	answers[ChangeScripts]("POST /v1/users/{user}/sieve", "sieve"),

@@ -65,7 +65,7 @@ func (p Provisioner) Add(ctx context.Context, typed string, c Settings) (Account
 		return Account{}, err
 	}
 	w.Added = new(mailbox.User)
-	if err := p.write(ctx, w, "", gained); err != nil {
+	if err := p.write(ctx, w, gained); err != nil {
 		return Account{}, overtakenIfMissing(err)
 	}
 	return p.reread(ctx, Target{User: name, Account: w.Added.Account}) // the name may have its next owner by now
@@ -85,11 +85,7 @@ func (p Provisioner) Change(ctx context.Context, t Target, c Settings) (Account,
 		if w.Change.Aliases != nil {
 			w.Change = withPrecondition(w.Change, sameNames(u))
 		}
-		origin, err := originOf(ctx, p.s.Store, u.Account)
-		if err != nil {
-			return err
-		}
-		return p.write(ctx, w, origin, gained)
+		return p.write(ctx, w, gained)
 	})
 	if err != nil {
 		return Account{}, err
@@ -174,18 +170,8 @@ func (p Provisioner) checkSettings(ctx context.Context, u mailbox.User, listed a
 	return gained, nil
 }
 
-// write gives a user with this Origin the names in gained, without the scripts and rights of their
-// previous owners, and makes the change.
-func (p Provisioner) write(ctx context.Context, w mailbox.UserWrite, origin string, gained []string) error {
-	guard := &scriptGuard{s: p.s}
-	claimed := make(origins)
-	claimed.add(origin, gained)
-	if err := guard.claim(ctx, claimed); err != nil {
-		return err
-	}
-	if err := p.s.setAsideUnlisted(ctx, w.Name, gained); err != nil { // the last check, before any rights are revoked
-		return err
-	}
+// write gives a user the names in gained, without the rights of their previous owners, and makes the change.
+func (p Provisioner) write(ctx context.Context, w mailbox.UserWrite, gained []string) error {
 	for _, name := range gained {
 		if err := p.s.revokeVacantRights(ctx, name); err != nil {
 			return err
@@ -195,7 +181,7 @@ func (p Provisioner) write(ctx context.Context, w mailbox.UserWrite, origin stri
 		return err
 	}
 	// With shards the write has several steps, which a client that hangs up must not interrupt.
-	err := guard.accounts().Write(context.WithoutCancel(ctx), w)
+	err := p.s.Accounts.Write(context.WithoutCancel(ctx), w)
 	return takenIfExists(err, w.New)
 }
 

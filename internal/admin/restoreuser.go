@@ -66,9 +66,6 @@ func (o RestoreUserFrom) do(ctx context.Context, s *Service) (_ User, err error)
 		text := "in this backup, " + name + " is an alias of " + old.Name + ", but an earlier one may have a user of this name"
 		return User{}, &mailbox.Error{Kind: mailbox.Cannot, Op: opRestoreUser, Text: text}
 	}
-	if err := s.claimRestored(ctx, backup, old, newName); err != nil {
-		return User{}, err
-	}
 	r := userRestorer{from: backup, to: s.Store, old: old, boxes: make(map[mailbox.ID]mailbox.ID)}
 	if err := r.begin(ctx, newName, o.Folder); err != nil {
 		return User{}, err
@@ -121,9 +118,6 @@ func (r *userRestorer) run(ctx context.Context) error {
 	if err := r.to.SetQuota(ctx, r.new.Account, &mailbox.Unlimited); err != nil { // the account may have been over its quota
 		return err
 	}
-	if err := r.origin(ctx); err != nil {
-		return err
-	}
 	if err := r.mail(ctx); err != nil {
 		return err
 	}
@@ -136,15 +130,6 @@ func (r *userRestorer) run(ctx context.Context) error {
 		}
 	}
 	return nil
-}
-
-// origin gives the new account the Origin of the old one.
-func (r *userRestorer) origin(ctx context.Context) error {
-	origin, err := originOf(ctx, r.from, r.old.Account)
-	if err != nil && mailbox.KindOf(err) != mailbox.Corrupt {
-		return err
-	}
-	return setEntry(ctx, r.to, originKind, r.new.Account, "", origin)
 }
 
 // quota restores the user's own limits. If they cannot be read, the default ones apply.

@@ -6,6 +6,8 @@ import (
 	"github.com/starling-mail/starling/mailbox"
 )
 
+var errMayNotAct = &mailbox.Error{Kind: mailbox.NoPerm, Op: "login", Text: "not allowed to act for this user"}
+
 // authorize applies the authorization identity of a request to the login of its verified user.
 func (a *Authenticator) authorize(ctx context.Context, r request, own Login) (Login, error) {
 	if !r.mayActForOther() || own.hasName(r.identity) {
@@ -29,14 +31,10 @@ func (a *Authenticator) authorize(ctx context.Context, r request, own Login) (Lo
 // administrators may act for others, and not for other administrators. Otherwise the error is of
 // kind NoPerm.
 func (a *Authenticator) actFor(ctx context.Context, r request, agent Login) (Login, error) {
-	if !a.o.AdminLogin || !agent.Admin {
+	if !a.o.AdminLogin || !agent.Admin || r.identity == "" {
 		return Login{}, errMayNotAct
 	}
-	name, err := a.identityName(ctx, r)
-	if err != nil {
-		return Login{}, err
-	}
-	user, err := a.o.Users.User(ctx, name) // also a user who has left a source of users
+	user, err := a.o.Users.User(ctx, r.identity) // also a user who has left a source of users
 	switch {
 	case mailbox.KindOf(err) == mailbox.NonExistent, err == nil && (user.Admin || a.hasOAuthBridge(user.Name)):
 		return Login{}, errMayNotAct

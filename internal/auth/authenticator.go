@@ -66,10 +66,6 @@ type Options struct {
 	SaltKey []byte
 	// AdminLogin allows administrators to log in for users who are no administrators.
 	AdminLogin bool
-	// Recipient returns the name of the user who gets the mail for an address, as
-	// lmtp.Server.UserName does. It lets administrators log in for the identity "mailto:ADDRESS".
-	// Nil: such an identity has no special meaning.
-	Recipient func(ctx context.Context, address string) (string, error)
 	// Used records the use of a user's app password. It must return immediately. If it is nil, uses
 	// are not recorded.
 	Used func(user string, use mailbox.AppPasswordUse)

@@ -56,6 +56,7 @@ func (d *decoder) checkChoices(key string, list []string, allowed ...string) {
 	for i, x := range list {
 		key := fmt.Sprintf("%s[%d]", key, i)
 		switch {
+		case d.faulty(key):
 		case !slices.Contains(allowed, x):
 			d.fault(key, "%q; allowed: %s", x, strings.Join(allowed, ", "))
 		case slices.Contains(list[:i], x):

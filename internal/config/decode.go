@@ -115,6 +115,9 @@ func (d *decoder) table(path string, tree map[string]any, v reflect.Value) {
 		if len(d.faults) == maxFaults {
 			return
 		}
+		if d.isRemoved(join(path, name), tree[name]) {
+			continue
+		}
 		f, ok := fields[name]
 		if !ok {
 			d.fault(join(path, name), "%s", unknownKey(name, slices.Sorted(maps.Keys(fields))))

@@ -30,7 +30,7 @@ var mayYieldNothing = strings.Fields(`
 	cluster.keys_file cluster.lanes cluster.name cluster.stream
 	console.admin_password console.admin_user console.admins_from console.listen console.proxies
 	director.voters
-	imap.contact imap.filter_admins imap.hide_capabilities imap.id.name imap.id.value
+	imap.contact imap.hide_capabilities imap.id.name imap.id.value
 	imap.originating_ip_from imap.submission_users
 	listen.address listen.proxy_from listen.socket_mode
 	lmtp.trusted

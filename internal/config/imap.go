@@ -128,10 +128,6 @@ type IMAP struct {
 	// The login names of submission servers, which may read the messages that clients send by URL
 	// (URLAUTH). See docs/guides/postfix.md.
 	SubmissionUsers []string `toml:"submission_users"`
-	// The administrators that mail filters use to log in on behalf of users. Messages that they
-	// upload count as deliveries. A name without a domain matches in every domain. See
-	// docs/guides/sieve.md.
-	FilterAdmins []string `toml:"filter_admins" default:"sieve"`
 }
 
 // An IDField is one field of the answer to ID (RFC 2971).

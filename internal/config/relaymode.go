@@ -19,8 +19,7 @@ var (
 	watchingProxyKeys = strings.Fields("takeover poll_min poll_max idle_renew compare_interval")
 	// trackingIMAPKeys also concern local users.
 	trackingIMAPKeys = strings.Fields(`append_limit append_messages append_memory body_cache read_ahead search_timeout
-		search_workers search_contexts sort_memory notify_limit max_line max_literal max_command contact submission_users
-		filter_admins`)
+		search_workers search_contexts sort_memory notify_limit max_line max_literal max_command contact submission_users`)
 )
 
 // UnusedByRelay returns a warning for each key that differs from its default, although it has no effect

@@ -316,8 +316,7 @@ type Proxy struct {
 	Local []string `toml:"local" reload:"yes" empty:"widens"`
 	// The submission server for users of the built-in store, as `host:port`.
 	Submission string `toml:"submission" reload:"yes"`
-	// Which of the services `pop3`, `managesieve` and `submission` expect a PROXY header with each
-	// client's address.
+	// With `["submission"]`, that server gets a PROXY header with each client's address.
 	SendProxy []string `toml:"send_proxy" reload:"yes"`
 	// The maximum number of POP3, ManageSieve and submission clients on this node. Each takes two
 	// file descriptors, and also counts towards `imap.max_per_user` and `imap.max_per_address`.

@@ -116,6 +116,7 @@ func (d *decoder) checkUpstreams(c *Config) {
 	}
 	d.checkProxyService("sieve.smtp", c.Sieve.SMTP)
 	d.checkProxyService("proxy.submission", c.Proxy.Submission)
+	d.checkRemovedServices("proxy.send_proxy", c.Proxy.SendProxy)
 	d.checkChoices("proxy.send_proxy", c.Proxy.SendProxy, ProtocolSubmission)
 	d.checkDirector(c)
 	d.ascending("proxy.poll_min", c.Proxy.PollMin, "proxy.poll_max", c.Proxy.PollMax)

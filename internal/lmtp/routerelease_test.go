@@ -20,10 +20,6 @@ func TestUnusedRouteIsReleased(t *testing.T) {
 		"a broken upload": func(ctx context.Context, s *Server) error {
 			return s.Deliver(ctx, "alice", "", iotest.ErrReader(io.ErrUnexpectedEOF))
 		},
-		"a question for the user's name": func(ctx context.Context, s *Server) error {
-			_, err := s.UserName(ctx, "alice")
-			return err
-		},
 	} {
 		synctest.Test(t, func(t *testing.T) {
 			var held atomic.Int32

@@ -2,7 +2,6 @@ package node
 
 import (
 	"cmp"
-	"context"
 
 	"github.com/starling-mail/starling/eventbus"
 	"github.com/starling-mail/starling/internal/auth"
@@ -23,7 +22,6 @@ func (n *Node) newAuthenticator(c *config.Config, tokens auth.Tokens) *auth.Auth
 		Tokens:     tokens,
 		SaltKey:    n.saltKey,
 		AdminLogin: c.Auth.AdminLogin,
-		Recipient:  n.recipientName,
 		Used:       n.uses.record,
 		Gate:       n.gate,
 		Log:        n.log,
@@ -39,12 +37,6 @@ func (n *Node) newAuthenticator(c *config.Config, tokens auth.Tokens) *auth.Auth
 		n.log.Warn().Err(err).Msg("the known addresses of users cannot be read")
 	}
 	return auth.New(o)
-}
-
-// recipientName implements auth.Options.Recipient. The LMTP server is created after the
-// authenticator.
-func (n *Node) recipientName(ctx context.Context, address string) (string, error) {
-	return n.lmtp.UserName(ctx, address)
 }
 
 func (n *storeStage) throttleOptions(c *config.Config) auth.ThrottleOptions {

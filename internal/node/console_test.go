@@ -12,22 +12,8 @@ import (
 
 	"github.com/rs/zerolog"
 
-	"github.com/starling-mail/starling/internal/admin/sievescripts"
 	"github.com/starling-mail/starling/internal/config"
 )
-
-// TestConsoleLearnsOfSieve: the console learns by this field that another node has scripts.
-func TestConsoleLearnsOfSieve(t *testing.T) {
-	scripts := func() *sievescripts.Dir { return new(sievescripts.Dir) }
-	s, err := Start(t.Context(), load(t, ""), Options{Log: zerolog.Nop(), Scripts: scripts})
-	if err != nil {
-		t.Fatal(err)
-	}
-	defer s.Close()
-	if !s.describe().Status.Sieve {
-		t.Error("the node does not report its Sieve scripts")
-	}
-}
 
 // TestConsoleWithoutStore: the administrator from the configuration uses all pages, although no server
 // of the pool answers.

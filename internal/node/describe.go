@@ -36,7 +36,6 @@ func (s *Server) describe() console.Node {
 	done := s.frontends.Admission.Prioritize()
 	defer done()
 	report := s.checkStatus()
-	report.Sieve = s.scripts != nil && s.scripts() != nil
 	stats := s.imap.Stats()
 	out := console.Node{
 		Name:         s.displayName(),

@@ -132,7 +132,6 @@ func (s *Server) startBackgroundTasks(ctx context.Context, running *tasks) {
 	running.Go(func() { s.expungeOld(ctx) })
 	running.Go(func() { s.serveACME(ctx) })
 	running.Go(func() { s.watchCertificates(ctx) })
-	running.Go(func() { s.noteScripts(ctx) })
 	running.Go(func() { watchRenewals(ctx, s.renewals) })
 
 	c := s.config.Load()

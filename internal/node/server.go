@@ -15,7 +15,6 @@ import (
 	"github.com/starling-mail/starling/internal/admin/connections"
 	"github.com/starling-mail/starling/internal/admin/console"
 	"github.com/starling-mail/starling/internal/admin/drain"
-	"github.com/starling-mail/starling/internal/admin/sievescripts"
 	"github.com/starling-mail/starling/internal/auth"
 	"github.com/starling-mail/starling/internal/certificates/acme"
 	"github.com/starling-mail/starling/internal/config"
@@ -26,9 +25,8 @@ import (
 // A Server is a node with its listeners, and the operations of administrators.
 type Server struct {
 	*Node
-	file     string                   // path of the configuration
-	setLevel func(string)             // changes the level of the log
-	scripts  func() *sievescripts.Dir // may be nil
+	file     string       // path of the configuration
+	setLevel func(string) // changes the level of the log
 
 	usesFDStore bool // see Options.UseFDStore
 
@@ -64,7 +62,7 @@ type listener struct {
 }
 
 func newServer(n *Node, c *config.Config, o Options, monitor *monitorListener, renewals []*renewal) *Server {
-	s := &Server{Node: n, file: o.File, setLevel: o.SetLevel, scripts: o.Scripts, monitor: monitor, renewals: renewals}
+	s := &Server{Node: n, file: o.File, setLevel: o.SetLevel, monitor: monitor, renewals: renewals}
 	s.usesFDStore = o.UseFDStore
 	s.clients = n.newLocalClients()
 	s.connections = &connections.Cluster{Member: n.member, Absent: n.absentNodes, Here: s.answerHere, Log: n.log}

@@ -10,7 +10,6 @@ import (
 	"github.com/emersion/go-imap/v2"
 	"github.com/rs/zerolog"
 
-	"github.com/starling-mail/starling/internal/admin/sievescripts"
 	"github.com/starling-mail/starling/internal/certificates"
 	"github.com/starling-mail/starling/internal/config"
 )
@@ -30,8 +29,6 @@ type Options struct {
 	Shared *SharedStore
 	// UpstreamLogin, if set, receives a backend's capabilities after each login there.
 	UpstreamLogin func(imap.CapSet)
-	// Scripts, if set, returns the directory in which Dovecot keeps the users' Sieve scripts, or nil.
-	Scripts func() *sievescripts.Dir
 }
 
 // ErrStopped is the error of Start if its context ends before the store is open.

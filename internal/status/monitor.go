@@ -27,7 +27,6 @@ type Report struct {
 	Databases map[string]string   `json:"databases,omitempty"` // see StoreFacts.Identities
 	Stages    []clientstage.Count `json:"-"`                   // for the node's metrics
 
-	Sieve bool `json:"sieve,omitempty"` // Dovecot keeps Sieve scripts for the node's users
 }
 
 // A Monitor remembers the recent Facts of one node. The zero value is ready for use, from any number

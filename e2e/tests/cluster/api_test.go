@@ -4,7 +4,6 @@ package cluster
 
 import (
 	"fmt"
-	"os"
 	"path/filepath"
 	"slices"
 	"sync"
@@ -128,26 +127,4 @@ func raceForAliases(t *testing.T, apis [2]e2e.API, owner e2e.APIAnswer) {
 			apis[1].Must(t, "DELETE", answer.Route(""), "")
 		}
 	}
-}
-
-// TestAPIScriptsOnStoppedNode: names stay reserved while the only node with Sieve scripts is down, and are
-// free once it has given up Sieve.
-func TestAPIScriptsOnStoppedNode(t *testing.T) {
-	t.Parallel()
-	api := e2e.NewAPI(t)
-	p := e2e.Plan{Repair: "2s", Settings: e2e.OnPostgres(t), Spots: e2e.LoopbackSpots(t, 2)}
-	p.Spots[1].Settings = node.Settings{"api": api.Settings()}
-	filter := p.Start(t)[0]
-	link := filepath.Join(filepath.Dir(filter.ConfigFile), "data", "sieve-scripts")
-	e2e.Must(t, os.Symlink(t.TempDir(), link))
-	e2e.Must(t, filter.Close())
-
-	api.Must(t, "DELETE", api.Must(t, "POST", "", signUp(0)).Route(""), "")
-	refusal := api.Call(t, "POST", "", signUp(1))
-	e2e.WantOutput(t, refusal.Code+": "+refusal.Error, "scripts_left", `"imapd user add"`, "on the node n1")
-
-	e2e.Must(t, filter.Start(t.Context()))
-	e2e.Must(t, os.Remove(link))
-	e2e.Must(t, filter.Close())
-	api.Must(t, "POST", "", signUp(1))
 }

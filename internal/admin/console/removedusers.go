@@ -5,7 +5,6 @@ import (
 	"time"
 
 	"github.com/starling-mail/starling/internal/admin"
-	"github.com/starling-mail/starling/internal/admin/sievescripts"
 	"github.com/starling-mail/starling/internal/base/display"
 	"github.com/starling-mail/starling/mailbox"
 )
@@ -92,7 +91,6 @@ func (v *request) restoreUser() (string, error) {
 	if err != nil {
 		return "", err
 	}
-	note, err := v.restoreScripts(sievescripts.Restored{Former: u.Name, Removed: removed.Removed, Name: u.Name, Aliases: u.Aliases})
 	taken := slices.DeleteFunc(removed.Aliases, func(alias string) bool { return slices.Contains(u.Aliases, alias) })
 	text := u.Name + " is restored."
 	switch {
@@ -101,5 +99,5 @@ func (v *request) restoreUser() (string, error) {
 	case u.Locked:
 		text += " The user is still locked: mail arrives, but nobody can log in."
 	}
-	return text + v.takenAliases(taken) + note, err
+	return text + v.takenAliases(taken), nil
 }

@@ -17,8 +17,8 @@ import (
 	"github.com/starling-mail/starling/mailbox"
 )
 
-// Options configure a Server. All fields except Operator, Revoked, Missing, Activity, Scripts,
-// Programs, AdminsFrom and Proxies must be set.
+// Options configure a Server. All fields except Operator, Revoked, Missing, Activity, Programs,
+// AdminsFrom and Proxies must be set.
 type Options struct {
 	// Admin administers the local users. Its Clients must be set.
 	Admin *admin.Service

@@ -60,7 +60,7 @@ func (w *world) setInbox(upstream byte, validity uint32, next imap.UID) {
 func (w *world) onUpstream() {
 	w.Close()
 	o := w.o
-	w.user = mailbox.User{Name: w.user.Name, Account: w.user.Account}
+	w.user = mailbox.UpstreamUser(w.user.Name, w.user.Account)
 	o.User = func(context.Context, string) (mailbox.User, error) { return w.user, nil }
 	o.CanWatch = func(string) bool { return true }
 	o.Watch = func(string, []string) {}
