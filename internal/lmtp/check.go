@@ -6,7 +6,6 @@ import (
 
 	"github.com/emersion/go-smtp"
 
-	"github.com/starling-mail/starling/internal/lmtp/lmtpreply"
 	"github.com/starling-mail/starling/internal/telemetry/callout"
 	"github.com/starling-mail/starling/internal/telemetry/clientstage"
 	"github.com/starling-mail/starling/mailbox"
@@ -44,7 +43,7 @@ func (s *session) requestCallout(to recipient, err error) {
 	name := s.srv.bareName(to.address)
 	switch {
 	case name == "", s.deliveryResult(err).Outcome == clientstage.Aborted:
-	case lmtpreply.Classify(s.srv.status(err)).KnowsUser():
+	case s.srv.classify(err).KnowsUser():
 	case to.route == nil:
 		s.srv.frontend.Stages().RefusedAt(callout.ThisNode, name)
 	case replied: // a broken connection needs no callout

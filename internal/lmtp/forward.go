@@ -57,7 +57,7 @@ type Route struct {
 	Sent func() (ended func(abandoned bool))
 	// Accepted is called when the server has accepted the recipient, before the message is sent.
 	Accepted func()
-	// Result gets nil for a delivery, an *smtp.SMTPError for a refusal, or the connection's error.
+	// Result gets nil for a delivery, an *lmtpreply.Refusal for a refusal, or the connection's error.
 	Result func(error)
 
 	// Owner is the user and the account that get the mail.

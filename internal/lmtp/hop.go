@@ -35,6 +35,7 @@ type hop struct {
 	holding  sync.WaitGroup // routes that are not done
 	to       []string       // recipients that the server has accepted, in the form in which it got them
 	accepted []*Route       // their routes
+	envelope []string       // the commands MAIL and RCPT so far
 
 	// reportEnd is set from the greeting until a Route.Result has got the end of the connection.
 	reportEnd bool
@@ -284,6 +285,7 @@ func (h *hop) offer(command string) error {
 	if err := h.writeCommand(command); err != nil {
 		return err
 	}
+	h.envelope = append(h.envelope, command)
 	_, err := h.readReply(2, envelopeConnectionCodes)
 	refusal, refused := errors.AsType[*smtp.SMTPError](err)
 	if refused && (refusal.Code == 500 || refusal.Code == 501) {
@@ -315,7 +317,7 @@ var connectionCodes = []int{421, 500, 502, 503, 521, 530}
 // so 500 refuses their arguments. Dovecot sends it for an address that is not UTF-8.
 var envelopeConnectionCodes = []int{421, 502, 503, 521, 530}
 
-// reply reads a reply. A refusal is an *smtp.SMTPError. Any other error ends the hop.
+// reply reads a reply. A refusal is an *lmtpreply.Refusal. Any other error ends the hop.
 func (h *hop) reply(want int) (string, error) {
 	return h.readReply(want, connectionCodes)
 }
@@ -335,7 +337,7 @@ func (h *hop) readReply(want int, fatalCodes []int) (string, error) {
 		h.end(err)
 		return "", context.Cause(h.ctx)
 	}
-	return "", parseRefusal(code, text)
+	return "", &lmtpreply.Refusal{SMTPError: parseRefusal(code, text), Envelope: h.envelope}
 }
 
 // parseRefusal separates the enhanced code from the text of a reply. Cyrus has it only in the last line.
@@ -417,8 +419,8 @@ func (h *hop) hasGivenUp() bool {
 
 // forSender returns the refusal of the recipient's server, or an error that lets the sender try again.
 func (h *hop) forSender(err error) error {
-	if refusal, ok := errors.AsType[*smtp.SMTPError](err); ok {
-		return refusal
+	if _, refused := errors.AsType[*smtp.SMTPError](err); refused {
+		return err
 	}
 	return &mailbox.Error{Kind: mailbox.Unavailable, Op: "pass mail on to " + h.address, Err: err}
 }

@@ -48,7 +48,7 @@ func (s *session) deliveryResult(err error) clientstage.Result {
 		result.Err = fmt.Errorf("%w (%v)", result.Err, err)
 	}
 	result.Replied = errors.Is(err, answer) && err != errLoop
-	class := lmtpreply.Classify(answer)
+	class := s.srv.classify(err)
 	result.OverQuota = class == lmtpreply.Quota && mailbox.KindOf(err) != mailbox.TooBig // that is the node's limit
 	if class == lmtpreply.Server {
 		result.Outcome = clientstage.Failed

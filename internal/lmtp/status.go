@@ -5,8 +5,17 @@ import (
 
 	"github.com/emersion/go-smtp"
 
+	"github.com/starling-mail/starling/internal/lmtp/lmtpreply"
 	"github.com/starling-mail/starling/mailbox"
 )
+
+// classify returns the class of the reply for err.
+func (s *Server) classify(err error) lmtpreply.Class {
+	if _, passedOn := errors.AsType[*lmtpreply.Refusal](err); passedOn {
+		return lmtpreply.Classify(err)
+	}
+	return lmtpreply.Classify(s.status(err))
+}
 
 // status converts err to the reply for one recipient (RFC 5321 §4.2, RFC 3463). The reply is
 // temporary unless the error is certainly permanent, so that the sender tries again.

@@ -58,6 +58,17 @@ var (
 // exceededStorage is the reply of a server without enhanced codes to a full mailbox (RFC 5321 §4.2.2).
 const exceededStorage = 552
 
+// A Refusal is the reply of a server to which the node has passed mail on.
+type Refusal struct {
+	*smtp.SMTPError
+	// Envelope has the commands MAIL and RCPT so far. The reply may repeat them, so their words say nothing
+	// about the server.
+	Envelope []string
+}
+
+// Unwrap returns the reply.
+func (r *Refusal) Unwrap() error { return r.SMTPError }
+
 // Classify returns the class of a delivery's error.
 func Classify(err error) Class {
 	reply, replied := errors.AsType[*smtp.SMTPError](err)
@@ -66,9 +77,9 @@ func Classify(err error) Class {
 	}
 	c := cause{reply.EnhancedCode[1], reply.EnhancedCode[2]}
 	switch {
-	case says(reply, "not enough disk space", "no space left", "too many open files"): // whatever the code
+	case admits(err, reply, "not enough disk space", "no space left", "too many open files"): // whatever the code
 		return Server
-	case c != mailboxFull && says(reply, "disk space"): // sites write their own text for a full mailbox
+	case c != mailboxFull && admits(err, reply, "disk space"): // sites write their own text for a full mailbox
 		return Server
 	case c == mailboxFull, c == tooLargeForUser, c == tooLargeForSystem:
 		return Quota
@@ -88,7 +99,21 @@ func Classify(err error) Class {
 	return Server
 }
 
-func says(reply *smtp.SMTPError, phrases ...string) bool {
-	text := strings.ToLower(reply.Message)
-	return slices.ContainsFunc(phrases, func(phrase string) bool { return strings.Contains(text, phrase) })
+func says(reply *smtp.SMTPError, phrase string) bool {
+	return strings.Contains(strings.ToLower(reply.Message), phrase)
 }
+
+// admits is says for phrases that blame the server. They do not count if the sender has chosen them. Other
+// phrases count in any case, or a sender could turn a harmless refusal into an error of the server.
+func admits(err error, reply *smtp.SMTPError, phrases ...string) bool {
+	envelope := ""
+	if refusal, passedOn := errors.AsType[*Refusal](err); passedOn {
+		envelope = strings.ToLower(unquote.Replace(strings.Join(refusal.Envelope, "\n")))
+	}
+	return slices.ContainsFunc(phrases, func(phrase string) bool {
+		return says(reply, phrase) && !strings.Contains(envelope, phrase)
+	})
+}
+
+// unquote removes the quoting of addresses (RFC 5321 §4.1.2), as a server may before it repeats them.
+var unquote = strings.NewReplacer(`\`, "", `"`, "")

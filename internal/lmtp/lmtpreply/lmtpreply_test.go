@@ -40,3 +40,26 @@ func TestClassify(t *testing.T) {
 		}
 	}
 }
+
+// TestSendersWords: no envelope lets a reply blame the server, and the server's own words still do.
+func TestSendersWords(t *testing.T) {
+	unknownUser := smtp.EnhancedCode{5, 1, 1}
+	for _, c := range []struct {
+		command string
+		code    smtp.EnhancedCode
+		text    string
+		want    Class
+	}{
+		{`RCPT TO:<"no space left"@x>`, unknownUser, `<"no space left"@x> User doesn't exist`, Recipient},
+		{`RCPT TO:<"Disk\ Space"@x>`, unknownUser, `<Disk Space@x> User doesn't exist`, Recipient},
+		{`MAIL FROM:<"too many open files"@x>`, unknownUser, `no mail from too many open files@x`, Recipient},
+		{`MAIL FROM:<"too many"@x>`, smtp.EnhancedCode{4, 3, 0}, `Too many concurrent deliveries`, Limit},
+		{`RCPT TO:<ann@x>`, smtp.EnhancedCode{4, 2, 2}, `<ann@x> No space left`, Server},
+		{`RCPT TO:<"no space left"@x>`, smtp.EnhancedCode{4, 3, 1}, `No space left`, Server},
+	} {
+		reply := &smtp.SMTPError{Code: 100*c.code[0] + 50, EnhancedCode: c.code, Message: c.text}
+		if got := Classify(&Refusal{reply, []string{c.command}}); got != c.want {
+			t.Errorf("%s, %s: got %v, want %v", c.command, c.text, got, c.want)
+		}
+	}
+}

@@ -1,11 +1,14 @@
 package imapclient
 
 import (
+	"cmp"
 	"strings"
 	"time"
 	"unicode/utf8"
 
 	"github.com/emersion/go-imap/v2"
+
+	"github.com/starling-mail/starling/internal/proxy/refusal"
 )
 
 // These methods compose a command. They send nothing, and an invalid part fails the whole command.
@@ -87,9 +90,10 @@ func (w *writer) string(s string) {
 	}
 }
 
-// isQuotable reports whether s needs no literal.
+// isQuotable reports whether s needs no literal. Servers differ on where quotes begin, so one might take "{"
+// for a literal, and its "+" would release the next real one.
 func (w *writer) isQuotable(s string) bool {
-	if len(s) > maxQuoted || strings.ContainsAny(s, "\r\n\x00") {
+	if len(s) > maxQuoted || strings.ContainsAny(s, "\r\n\x00{") {
 		return false
 	}
 	takesUTF8 := w.e.UTF8 || w.c.IsDovecot() // Dovecot always does, which saves a round trip
@@ -102,17 +106,13 @@ func isASCII(s string) bool {
 
 // mailbox writes a mailbox name, given in UTF-8.
 func (w *writer) mailbox(name string) {
-	sent := w.serverName(name)
-	w.p.mailboxes = append(w.p.mailboxes, name)
-	if sent != name {
-		w.p.mailboxes = append(w.p.mailboxes, sent)
-	}
-	w.string(sent)
+	w.p.mailbox = cmp.Or(w.p.mailbox, name)
+	w.string(w.serverName(name))
 }
 
 // literal writes s as a literal that waits for the server's permission.
 func (w *writer) literal(s string, binary bool) {
-	w.stream(literal{body: strings.NewReader(s), size: int64(len(s)), binary: binary, waits: true})
+	w.stream(literal{body: strings.NewReader(s), size: int64(len(s)), binary: binary, waits: true, isString: true, text: s})
 }
 
 // stream puts l at the end of the command. Its body is read only when it is sent.
@@ -128,4 +128,18 @@ func (w *writer) lineLength() int {
 		length -= w.literals[len(w.literals)-1].at
 	}
 	return length
+}
+
+// arguments returns the composed command with its strings, for the case that the server repeats them. It
+// returns nothing of a login.
+func (w *writer) arguments() refusal.Arguments {
+	if _, isLogin := w.p.cmd.(*authenticate); isLogin {
+		return ""
+	}
+	var text strings.Builder
+	text.Write(w.e.Buf[w.start:])
+	for _, l := range w.literals {
+		text.WriteString(l.text)
+	}
+	return refusal.Arguments(text.String())
 }

@@ -150,7 +150,7 @@ func (x *Raw) status(c *Conn, e *imapwire.Encoder, r *reader) *Raw {
 	decoded, _ := decodeName(name, c.utf8)
 	for _, p := range c.pending {
 		asker, ok := p.cmd.(*Raw)
-		if ok && !p.done && len(p.mailboxes) > 0 && SameName(p.mailboxes[0], decoded) {
+		if ok && !p.done && p.mailbox != "" && SameName(p.mailbox, decoded) {
 			return asker
 		}
 	}

@@ -18,6 +18,7 @@ import (
 	"github.com/starling-mail/starling/internal/network/park"
 	"github.com/starling-mail/starling/internal/proxy/clientcommand"
 	"github.com/starling-mail/starling/internal/proxy/courier"
+	"github.com/starling-mail/starling/internal/proxy/refusal"
 	"github.com/starling-mail/starling/mailbox"
 )
 
@@ -81,6 +82,8 @@ type Conn struct {
 
 	encodesHeaders bool // see EnableForNames
 
+	echo echoGuard
+
 	tags     uint64
 	pending  []*pending
 	messages *Messages // of the Fetch in progress
@@ -104,13 +107,14 @@ type Conn struct {
 
 // A pending is a command that was sent, with its tag.
 type pending struct {
-	tag string
-	cmd Command
-	// mailboxes are the names among its arguments, as sent and in UTF-8. A refusal may repeat them.
-	mailboxes []string
+	tag       string
+	cmd       Command
+	mailbox   string // the first name among its arguments, in UTF-8
+	arguments refusal.Arguments
 	done      bool
 	unsent    bool          // done, because the writer has rejected it
 	limit     *messageLimit // from the answer
+	retriedOn error         // the refusal that has set more
 	more      bool          // done, but to be sent again for further messages
 }
 
@@ -294,6 +298,9 @@ func (c *Conn) run(cmds []Command) error {
 		if r := cmd.reply(); r.Err == nil && !c.isDone(cmd) {
 			r.Err = err
 		}
+	}
+	if err == errEcho {
+		return FirstError(cmds...) // the server's reply says more
 	}
 	return err
 }

@@ -128,7 +128,13 @@ func (d *detached) Completed(r imaprelay.Result) {
 	case imaprelay.Unanswered:
 		err = &NetworkError{Op: "read", Err: io.ErrUnexpectedEOF}
 	default:
-		err = &StatusError{Command: r.Name, Type: imap.StatusResponseType(r.Status), Code: imap.ResponseCode(r.Code), Text: r.Text}
+		err = &StatusError{
+			Command:   r.Name,
+			Type:      imap.StatusResponseType(r.Status),
+			Code:      imap.ResponseCode(r.Code),
+			Text:      r.Text,
+			arguments: r.Arguments,
+		}
 	}
 	d.socket.observer.Completed(r.Name, err)
 	observer, ok := d.socket.observer.(imaprelay.MailObserver)

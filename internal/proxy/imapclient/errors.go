@@ -1,7 +1,6 @@
 package imapclient
 
 import (
-	"cmp"
 	"errors"
 	"fmt"
 	"strings"
@@ -25,9 +24,9 @@ type StatusError struct {
 	Text    string            // the server's text for people, at most 1 KiB
 	Alert   string            // the text of untagged ALERTs before a refused login
 
-	ownText  string // Text without the mailbox names of the command, if it repeats any
-	untagged bool   // see refusal.Response.Untagged
-	unsent   bool   // the BAD is the writer's
+	arguments refusal.Arguments // of the command
+	untagged  bool              // see refusal.Response.Untagged
+	unsent    bool              // the BAD is the writer's
 }
 
 func (e *StatusError) Error() string {
@@ -95,11 +94,12 @@ func CodeOf(err error) imap.ResponseCode {
 func VerdictOf(err error) refusal.Verdict {
 	if e, ok := errors.AsType[*StatusError](err); ok {
 		return refusal.Classify(refusal.Response{
-			Command:  e.Command,
-			Type:     e.Type,
-			Code:     e.Code,
-			Text:     cmp.Or(e.ownText, e.Text),
-			Untagged: e.untagged,
+			Command:   e.Command,
+			Type:      e.Type,
+			Code:      e.Code,
+			Text:      e.Text,
+			Arguments: e.arguments,
+			Untagged:  e.untagged,
 		})
 	}
 	if e, ok := errors.AsType[*ByeError](err); ok {
@@ -109,16 +109,9 @@ func VerdictOf(err error) refusal.Verdict {
 }
 
 // newStatusError returns the error for the refusal s of the command p.
-func newStatusError(p *pending, s *status) *StatusError {
-	e := &StatusError{Command: p.cmd.name(), Type: s.kind, Code: s.code, Text: s.text}
-	text := s.text
-	for _, name := range p.mailboxes {
-		text = refusal.WithoutName(text, name)
-	}
-	if text != s.text {
-		e.ownText = text + " " // not empty
-	}
-	return e
+func (c *Conn) newStatusError(p *pending, s *status) *StatusError {
+	selected := refusal.Arguments(" " + c.selected.Name) // a client has chosen it too
+	return &StatusError{Command: p.cmd.name(), Type: s.kind, Code: s.code, Text: s.text, arguments: p.arguments + selected}
 }
 
 // unsentError returns the error for a command that the writer rejects.

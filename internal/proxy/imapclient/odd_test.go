@@ -33,7 +33,7 @@ func TestOddNames(t *testing.T) {
 		`* LIST () "/" a&AAk-b`:                   {"a\u2060&AAk-b", `"a&AAk-b"`},
 		"* LIST () \"/\" \"\x80 \u2028\"":         {"\u2060\u2060\u2480 \u2060\u2060â\u2060\u2060\u2480\u2060\u2060¨", "{5}\n\x80 \u2028"},
 		`* LIST () "/" Sent (old)`:                {"Sent (old)", `"Sent (old)"`},
-		`* LIST () "/" a(1){2}b`:                  {"a(1){2}b", `"a(1){2}b"`},
+		`* LIST () "/" a(1){2}b`:                  {"a(1){2}b", "{8}\na(1){2}b"},
 		`* LIST () "/" 5" disks`:                  {`5" disks`, `"5\" disks"`},
 		`* LIST () "/" "the "old" one"`:           {`the "old" one`, `"the \"old\" one"`},
 		`* LIST () "\" "Inbox\Bills"`:             {`Inbox\Bills`, `"Inbox\\Bills"`},
@@ -92,6 +92,10 @@ func FuzzNames(f *testing.F) {
 		var got string
 		s := play(t, "* OK [CAPABILITY IMAP4rev1 LITERAL+] hi\n")
 		s.nc.Tap = func(b []byte) {
+			if first, rest, _ := strings.Cut(string(b), "\r\n"); barrier.MatchString(first) {
+				s.nc.Send(strings.Fields(first)[0] + " OK\r\n")
+				b = []byte(rest)
+			}
 			switch tag, line, _ := strings.Cut(string(b), " "); {
 			case strings.HasPrefix(line, "LIST"):
 				s.nc.Send("* LIST () \"/\" " + quote(raw) + "\r\n" + tag + " OK\r\n")

@@ -13,6 +13,7 @@ import (
 	"strconv"
 	"strings"
 	"testing"
+	"testing/synctest"
 
 	"github.com/emersion/go-imap/v2"
 
@@ -27,6 +28,12 @@ type fussyServer struct {
 	random *rand.Rand
 	// takesAppends says that it never refuses a plainAppend.
 	takesAppends bool
+	// echo, if set, decodes the arguments that the server repeats in its refusals. It then refuses whole
+	// commands too.
+	echo *strings.Replacer
+
+	heard    string   // the command in progress, with its literals
+	accepted []string // the tags that have got OK
 
 	unread   string
 	literal  int      // octets that have yet to come
@@ -37,6 +44,10 @@ type fussyServer struct {
 }
 
 var (
+	barrier = regexp.MustCompile(`^[A-Z2-7]{26,} CAPABILITY$`)
+	// Courier skips this quote, and takes a header in the middle of a line.
+	afterOddQuote = regexp.MustCompile(`[ (]\\"[^"]*\{([0-9]+)()\}`)
+
 	announced   = regexp.MustCompile(`\{([0-9]+)(\+?)\}$`)
 	plainAppend = regexp.MustCompile(`^(s[0-9]+ APPEND "([^"\\]|\\["\\])*")?` +
 		`( \((( ?\\(Seen|Answered|Flagged|Deleted|Draft))|( ?[^\x00- \x7f-\x{10ffff}(){%*"\\\]]+))+\))? \{[0-9]+\+?\}$`)
@@ -46,6 +57,7 @@ func (s *fussyServer) hear(b []byte) {
 	s.unread += string(b)
 	for {
 		skipped := min(s.literal, len(s.unread))
+		s.heard += s.unread[:skipped]
 		s.unread, s.literal = s.unread[skipped:], s.literal-skipped
 		end := strings.IndexAny(s.unread, "\r\n") // a lenient server ends a line at either
 		if end < 0 || s.unread[end:] == "\r" {
@@ -58,15 +70,26 @@ func (s *fussyServer) hear(b []byte) {
 }
 
 func (s *fussyServer) read(line string) {
+	if s.tag == "" && barrier.MatchString(line) {
+		s.nc.Send("* CAPABILITY IMAP4rev1\r\n" + strings.Fields(line)[0] + " OK done\r\n")
+		return
+	}
+	s.heard += line
 	if s.tag == "" {
 		s.commands = append(s.commands, line)
 		tag, rest, _ := strings.Cut(line, " ")
 		s.tag, s.inAppend = tag+" ", strings.HasPrefix(rest, "APPEND ")
 	}
 	header := announced.FindStringSubmatch(line)
+	if early := afterOddQuote.FindStringSubmatch(line); early != nil && s.echo != nil {
+		header = early
+	}
 	mustTake := s.takesAppends && s.inAppend && len(line) <= 8192 && plainAppend.MatchString(line)
 	switch {
+	case header == nil && s.echo != nil && !strings.HasSuffix(line, " NOOP") && s.random.IntN(2) == 0:
+		s.end("NO")
 	case header == nil:
+		s.accepted = append(s.accepted, s.tag)
 		s.end("OK")
 	case !mustTake && s.random.IntN(2) == 0:
 		s.end("BAD")
@@ -80,8 +103,18 @@ func (s *fussyServer) read(line string) {
 }
 
 func (s *fussyServer) end(status string) {
-	s.nc.Send(s.tag + status + " done\r\n")
+	text := " done\r\n"
+	if s.echo != nil && status != "OK" {
+		_, arguments, _ := strings.Cut(s.heard, " ")
+		text = " cannot " + s.echo.Replace(arguments) + " now\r\n"
+		if s.random.IntN(3) == 0 { // as Dovecot does for URLFETCH
+			s.nc.Send("* " + status + text)
+			text = " done\r\n"
+		}
+	}
+	s.nc.Send(s.tag + status + text)
 	s.tag = ""
+	s.heard = ""
 }
 
 // fussyKinds are the greetings of servers, and whether they read the message of each plain APPEND.
@@ -117,6 +150,8 @@ func dialFussy(t *testing.T, random *rand.Rand, kind int) (*fussyServer, *imapcl
 // oddPieces make up the texts of clients. U+2060 marks the raw octets of a mailbox name.
 var oddPieces = []string{
 	"a", "a", "a", "NIL", " ", "\r\n", "\n", "\r", "q DELETE x", "ä", "\xe4", `"`, `\`, "(", ")", "]", "%", "\x7f", "{1}", "{1+}",
+	"\r\n+ go", "&AA0ACg-+ go", "^+ go", "\r\n* 1 EXPUNGE\r\n", "&AA0ACg-* 1 EXPUNGE&AA0ACg-", "\r\ns2 OK ", "&AA0ACg-s2 OK ",
+	"x\r\nq DELETE x\r\n",
 	"\u2060\u2060\u240d\u2060\u2060\u240a", "\u2060\u2060\u2400", "&AA0ACg-", strings.Repeat("a", 1001), strings.Repeat("a", 9000),
 }
 
@@ -140,7 +175,7 @@ var clientForms = []string{
 	"SEARCH KEYWORD ? TEXT ?", "SEARCH OR XFOO (??) HEADER ? ?", "SEARCH UNKEYWORD ? FROM ? EMAILID x XBAR ?",
 	"APPEND ? {1+}\r\nx", "APPEND INBOX (! !) {1+}\r\nx", "REPLACE 1 ? (!) {1+}\r\nx",
 	"STORE 1 FLAGS (! !)", "COPY 1 ?", "CREATE ?", `CREATE ? (USE (\!))`, "RENAME ? ?", "LIST ? ?", "SELECT ?",
-	"ID (? ?)", "MYRIGHTS ?", "XFOO ? (? ?)?",
+	"ID (? ?)", "MYRIGHTS ?", "XFOO ? (? ?)?", `MYRIGHTS a \"{1}" ?`,
 }
 
 func randomLine(random *rand.Rand) string {
@@ -221,6 +256,68 @@ func forBackend(line string, inUTF8 bool) (imapclient.Command, error) {
 // TestOneCommand: whatever a client's arguments contain, and whichever literal the server refuses, the server
 // gets exactly one command, and the connection stays usable.
 func TestOneCommand(t *testing.T) {
+	t.Run("silent", testOneCommand)
+	t.Run("echo", func(t *testing.T) { testEcho(t, false) })
+	t.Run("unknown escape", func(t *testing.T) { testEcho(t, true) })
+}
+
+// testEcho: a server that repeats arguments gets no further command, and no line of the echo counts as a
+// response. If it makes line breaks of plain text, only the former holds, and only without messages.
+func testEcho(t *testing.T, hasOwnEscape bool) {
+	escapes := []string{"&AA0ACg-", "\r\n"}
+	if hasOwnEscape {
+		escapes = append(escapes, "^", "\r\n")
+	}
+	ownTag := regexp.MustCompile(`^s[0-9]+ `)
+	faults := map[string]int{}
+	for seed := range uint64(3000) {
+		random := rand.New(rand.NewPCG(seed, 1))
+		var lines []string
+		var cmds []imapclient.Command
+		for len(cmds) < 2 {
+			line := randomLine(random)
+			cmd, err := forBackend(line, random.IntN(2) == 0)
+			uploads := strings.HasPrefix(line, "a APPEND") || strings.HasPrefix(line, "a REPLACE")
+			if err == nil && !(hasOwnEscape && uploads) {
+				lines = append(lines, line)
+				cmds = append(cmds, cmd)
+			}
+		}
+		fail := func(fault string) {
+			faults[fault]++
+			if faults[fault] == 1 {
+				t.Errorf("seed %d: %s after %.200q", seed, fault, lines)
+			}
+		}
+		synctest.Test(t, func(t *testing.T) { // an echo can make both sides wait
+			s, c := dialFussy(t, random, random.IntN(len(fussyKinds)))
+			defer c.Close()
+			s.echo = strings.NewReplacer(escapes...)
+			c.Updates = func(u imapclient.Update) {
+				if u.Kind != imapclient.Notice && !hasOwnEscape {
+					fail("an update")
+				}
+			}
+			var err error
+			if random.IntN(2) == 0 {
+				_ = c.Do(t.Context(), cmds...)
+				err = imapclient.FirstError(cmds[1])
+			} else {
+				_ = c.Do(t.Context(), cmds[0])
+				err = c.Do(t.Context(), cmds[1])
+			}
+			if slices.ContainsFunc(s.commands, func(line string) bool { return !ownTag.MatchString(line) }) {
+				fail("a further command")
+			}
+			_, isRaw := cmds[1].(*imapclient.Raw) // only its own client gets the reply
+			if err == nil && !slices.Contains(s.accepted, "s2 ") && !isRaw && !hasOwnEscape {
+				fail("a false OK")
+			}
+		})
+	}
+}
+
+func testOneCommand(t *testing.T) {
 	const seeds = 5000
 	sent := 0
 	for seed := range uint64(seeds) {

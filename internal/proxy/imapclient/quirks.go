@@ -87,7 +87,9 @@ func Transient(err error) bool { return VerdictOf(err).Temporary }
 
 // refusesSyntax reports whether the server has refused the form of a command.
 func refusesSyntax(e *StatusError) bool {
-	return !Transient(e) && (e.Type == imap.StatusResponseTypeBad || unsupported.MatchString(e.Text))
+	words := unsupported.FindString(e.Text)
+	saysUnsupported := words != "" && !e.arguments.Have(words)
+	return !Transient(e) && (e.Type == imap.StatusResponseTypeBad || saysUnsupported)
 }
 
 var unsupported = regexp.MustCompile(`(?i)not (supported|implemented)|unsupported|mechanism`)

@@ -195,7 +195,9 @@ func (s *listener) hear(b []byte) {
 		if len(s.names) == 0 {
 			s.arguments = list
 		}
-		s.names = append(s.names, cmd.Tag+" "+cmd.Name)
+		if name := cmd.Tag + " " + cmd.Name; !barrier.MatchString(name) {
+			s.names = append(s.names, name)
+		}
 		s.asked = 0
 		kind := imap.StatusResponseTypeOK
 		if err != nil {

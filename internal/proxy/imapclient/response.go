@@ -31,6 +31,9 @@ func (c *Conn) step() (arrival, error) {
 		return untagged, c.broken(r.err)
 	}
 	r.response()
+	if c.echo.hasBegun() {
+		return c.checkEcho(c.stepInEcho())
+	}
 	a := untagged
 	switch r.peek() {
 	case '\r', '\n': // some servers send empty lines
@@ -46,6 +49,9 @@ func (c *Conn) step() (arrival, error) {
 		a = continued
 	default:
 		a = c.tagged()
+	}
+	if c.echo.state != echoImpossible {
+		return c.checkEcho(a)
 	}
 	if r.err != nil && !c.forgive() {
 		return a, c.broken(r.err)
@@ -90,6 +96,10 @@ func (c *Conn) broken(err error) error {
 func (c *Conn) tagged() arrival {
 	r := &c.r
 	tag := string(r.atom())
+	if c.echo.endsBarrier(tag) {
+		r.plainText()
+		return tagged
+	}
 	i := slices.IndexFunc(c.pending, func(p *pending) bool { return p.tag == tag })
 	if i < 0 || c.pending[i].done {
 		if isTag(tag) {
@@ -103,6 +113,14 @@ func (c *Conn) tagged() arrival {
 	kind := r.keyword()
 	s := r.status(kind)
 	p := c.pending[i]
+	mayBeForged := c.echo.hasBegun()
+	if mayBeForged {
+		s.code = ""
+	}
+	if kind == "OK" && c.echo.refutesOK(p.cmd) {
+		r.fail(errEcho)
+	}
+	c.echo.noteText()
 	if r.err == nil {
 		c.handleCode(&s, p) // NO may have a code too: MODIFIED (RFC 7162 §3.1.3)
 	}
@@ -121,13 +139,14 @@ func (c *Conn) tagged() arrival {
 			c.noteAlert(&s)
 		}
 	case kind == "OK" || kind == "NO" || kind == "BAD":
-		e := newStatusError(p, &s)
+		e := c.newStatusError(p, &s)
 		p.more = c.retriesBasic(p, e)
 		if p.more {
+			p.retriedOn = e
 			break
 		}
 		p.cmd.reply().Err = e
-		if c.Refused != nil && !c.lackedMessages(p) {
+		if c.Refused != nil && !c.lackedMessages(p) && !mayBeForged {
 			c.Refused(e)
 		}
 	default:
@@ -180,18 +199,26 @@ func (c *Conn) untagged() arrival {
 	switch kind := r.keyword(); kind {
 	case "OK", "NO", "BAD":
 		s := r.status(kind)
+		if kind != "OK" {
+			c.echo.noteText()
+		}
 		if r.err == nil {
 			c.noteAlert(&s)
 			c.condition(&s)
 		}
 	case "BYE":
 		s := r.status(kind)
+		c.echo.noteText()
 		c.bye = &ByeError{Code: s.code, Text: s.text}
 		c.socket.await(awaitResponse) // also in IDLE: the server should close the connection now
 	case "PREAUTH":
 		r.status(kind)
 		r.lose("PREAUTH after the greeting")
 	case "CAPABILITY":
+		if c.echo.barrier != "" { // only its tag matters
+			r.plainText()
+			break
+		}
 		c.setCaps(r)
 		r.line()
 	case "ENABLED":
@@ -216,6 +243,7 @@ func (c *Conn) untagged() arrival {
 		c.esearch()
 	default:
 		r.lost = kind == "SEARCH"
+		c.echo.noteData(c.current(), kind)
 		if c.offer(func(p *pending) bool { return p.cmd.data(c, kind, r) }) {
 			r.line()
 		} else if !c.notification(kind) {

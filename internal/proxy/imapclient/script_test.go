@@ -62,6 +62,10 @@ func (s *script) hear(b []byte) {
 			return
 		}
 		s.got = rest
+		if barrier.MatchString(line) {
+			s.nc.Send(strings.Fields(line)[0] + " OK\r\n")
+			continue
+		}
 		if tag := tagged.FindString(line); tag != "" {
 			s.tag, line = strings.TrimSpace(tag), line[len(tag):]
 		}

@@ -15,7 +15,8 @@ const flushSize = 16 << 10
 // No text can become a second command, whatever the callers have checked. A command is composed whole by
 // the methods in arguments.go, none of which can end a line, and is sent only if all its parts are valid.
 // A server that refuses a line takes the next one for a command, even if that is the content of a literal.
-// So a literal waits for the server's "+". The only exception is in Append.write.
+// So a literal waits for the server's "+". The only exception is in Append.write. echo.go ensures that the
+// "+" is really the server's.
 type writer struct {
 	c *Conn
 	e imapwire.Encoder
@@ -40,6 +41,9 @@ type literal struct {
 	binary bool // literal8
 	waits  bool // for the server's permission
 	at     int  // the offset of its header in the text of the command
+
+	isString bool   // it is no message
+	text     string // the content of a string
 }
 
 // command writes one command. An invalid one ends at once, with an error of its own.
@@ -53,11 +57,16 @@ func (w *writer) command(p *pending) {
 		w.reject()
 		return
 	}
-	if len(w.literals) > 0 {
-		w.sendLiterals()
+	_, isFetch := p.cmd.(*Messages) // no server decodes its items, and only Messages can read its responses
+	mayEcho := !isFetch && p.arguments.HaveLineBreak()
+	if mayEcho || len(w.literals) > 0 {
+		w.sendInParts(mayEcho)
 	}
 	if cmd, ok := p.cmd.(converser); ok {
 		cmd.converse(w)
+	}
+	if mayEcho {
+		w.awaitEndOfEcho()
 	}
 	if len(w.e.Buf) > flushSize {
 		w.flush()
@@ -76,6 +85,7 @@ func (w *writer) compose(p *pending) {
 	w.e.Raw(p.tag)
 	w.e.SP()
 	p.cmd.write(w)
+	p.arguments = w.arguments()
 	w.e.CRLF()
 }
 
@@ -88,21 +98,40 @@ func (w *writer) reject() {
 	w.p.cmd.reply().Err = unsentError(w.p.cmd)
 }
 
-// sendLiterals writes the composed command again, with the literals in their places.
-func (w *writer) sendLiterals() {
+// sendInParts writes the composed command again, with the literals in their places. If it has a string as a
+// literal, or if mayEcho is set, it first waits for the earlier commands.
+func (w *writer) sendInParts(mayEcho bool) {
 	text := slices.Clone(w.e.Buf[w.start:])
 	defer clear(text) // it may have a password
 	clear(w.e.Buf[w.start:])
 	w.e.Buf = w.e.Buf[:w.start]
+
+	_, isLogin := w.p.cmd.(*authenticate) // it has no session that a further command could misuse
+	hasBarrier := !isLogin && slices.ContainsFunc(w.literals, func(l literal) bool { return l.isString })
+	if hasBarrier || mayEcho {
+		w.awaitEarlier()
+		if w.dead() {
+			return
+		}
+	}
+	if hasBarrier {
+		w.barrier()
+	}
+	if mayEcho {
+		w.c.echo.state = echoPossible
+	}
 
 	written := 0
 	for _, l := range w.literals {
 		w.e.Buf = append(w.e.Buf, text[written:l.at]...)
 		written = l.at
 		w.e.LiteralHeader(l.size, l.binary)
-		if l.waits {
+		switch {
+		case l.waits && hasBarrier:
+			w.awaitAfterBarrier()
+		case l.waits:
 			w.await()
-		} else {
+		default:
 			w.e.Buf = append(w.e.Buf[:len(w.e.Buf)-len("}\r\n")], "+}\r\n"...)
 		}
 		w.copy(l.body, l.size)

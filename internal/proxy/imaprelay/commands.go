@@ -20,6 +20,7 @@ type command struct {
 	tag  string
 	name string // empty for an IDLE that the client has ended
 	effect
+	arguments arguments
 	// unasked means that it has a literal without a continuation request. Some servers send one anyway.
 	unasked  bool
 	complete bool // its last line was passed on
@@ -119,6 +120,9 @@ func (m *Machine) passCommand(out []byte, p piece, confirms bool) ([]byte, error
 	if !p.first && m.sending {
 		m.current().readMore(p)
 	}
+	if m.sending {
+		m.noteArguments(p)
+	}
 	m.observer.Consumed(p.data, p.first)
 	m.commands.take(p)
 
@@ -150,6 +154,15 @@ func (m *Machine) passCommand(out []byte, p piece, confirms bool) ([]byte, error
 		}
 	}
 	return append(out, p.data...), nil
+}
+
+// noteArguments adds a piece to the arguments of the current command.
+func (m *Machine) noteArguments(p piece) {
+	c := m.current()
+	c.arguments.add(p, &c.effect)
+	if p.endsLine && c.arguments.mayEchoLines() {
+		m.mayEcho = true
+	}
 }
 
 // current returns the command that the client has sent last. It needs m.sending.

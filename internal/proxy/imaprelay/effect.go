@@ -212,3 +212,6 @@ func (e *effect) mailboxName() string {
 	}
 	return mailbox.CanonicalName(name)
 }
+
+// uploads reports whether the command is APPEND or REPLACE.
+func (e *effect) uploads() bool { return e.does&changesNamed != 0 && e.does&setsFlags != 0 }

@@ -13,6 +13,9 @@ import (
 // Even a harmless literal can provoke answers with the tags of later commands. So after the refusal of
 // an unconfirmed APPEND, the Machine no longer believes that a literal is refused. It first waits for
 // the answer to a command of its own, the barrier.
+//
+// With any backend, a barrier also follows a command with a line break in its arguments. A response may repeat
+// them, and its further lines must not count as answers to later commands.
 
 // maxUnconfirmed is the size of the largest literal that is collected and scanned, in bytes.
 const maxUnconfirmed = 256 << 10
@@ -101,6 +104,11 @@ func (m *Machine) awaitsUnconfirmed() bool {
 // passBarrier appends the barrier to the output for the backend, if it is due. No input can foresee its
 // tag. Its name is unknown, since a valid command might report expunges at a wrong time.
 func (m *Machine) passBarrier(out []byte) []byte {
+	commandEnded := m.commands.atBoundary() && m.awaited == awaitNothing && !m.isContinuation()
+	if m.mayEcho && commandEnded && m.barrier == "" {
+		m.mayEcho = false
+		m.barrierDue = true
+	}
 	if !m.barrierDue || m.Idling() {
 		return out
 	}

@@ -3,6 +3,8 @@ package imaprelay
 import (
 	"errors"
 	"time"
+
+	"github.com/starling-mail/starling/internal/proxy/refusal"
 )
 
 // A Machine follows one relayed session. It gets the input of both sides, in packets of any size,
@@ -11,8 +13,8 @@ import (
 // Invariant: the client gets a valid stream of responses, with the same answers as from the backend
 // itself. The backend gets the client's commands in their order, except the node's own.
 //
-// The Machine keeps less than maxLine bytes of each direction, and an APPEND of up to maxUnconfirmed
-// bytes. While Holds is true, it also keeps the rest of the client's last packet. It keeps no slice
+// The Machine keeps less than maxLine bytes of each direction, maxArguments of each pending command, and
+// an APPEND of up to maxUnconfirmed bytes. While Holds is true, it also keeps the rest of the client's last packet. It keeps no slice
 // of its caller.
 type Machine struct {
 	observer Observer
@@ -42,6 +44,7 @@ type Machine struct {
 	strict     bool   // the backend has UNAUTHENTICATE
 	doubtful   bool   // it has refused an unconfirmed APPEND
 	barrierDue bool   // it has refused a literal or IDLE since then
+	mayEcho    bool   // a command since the last barrier has a line break in its arguments
 	barrier    string // the tag of the barrier in progress; empty: none
 
 	idle     idle
@@ -103,9 +106,10 @@ type Start struct {
 // A Result is the answer to a command.
 type Result struct {
 	Start
-	Name       string // in upper case, such as "UID FETCH"
-	Status     string // OK, NO or BAD
-	Code, Text string // of NO and BAD; the code has no arguments
+	Name       string            // in upper case, such as "UID FETCH"
+	Status     string            // OK, NO or BAD
+	Code, Text string            // of NO and BAD; the code has no arguments
+	Arguments  refusal.Arguments // of a refused command
 
 	Download      bool   // see IsDownload
 	InboxValidity uint32 // the UIDVALIDITY, if the command has selected INBOX

@@ -34,7 +34,7 @@ type fussyConnection struct {
 }
 
 var (
-	nodeCommand      = regexp.MustCompile(`^(s\d+ [A-Z][^\r\n]*|DONE)\r\n$`)
+	nodeCommand      = regexp.MustCompile(`^(s\d+ [A-Z][^\r\n]*|[A-Z2-7]{26,} CAPABILITY|DONE)\r\n$`)
 	announcedLiteral = regexp.MustCompile(`~?\{(\d+)\+?\}\r\n$`)
 	wellFormedAppend = regexp.MustCompile(`^(s\d+ APPEND "([^"\\]|\\.)*")?( \([\w $\\]*\))?( "[\w :+-]+")? \{\d+\+?\}\r\n$`)
 )

@@ -35,17 +35,3 @@ func TestClassify(t *testing.T) {
 		}
 	}
 }
-
-func TestWithoutName(t *testing.T) {
-	for _, c := range []struct{ text, name, want string }{
-		{"Mailbox doesn't exist: Rate limits (0.001 secs).", "Rate limits", "Mailbox doesn't exist:  (0.001 secs)."},
-		{"Mailbox doesn't exist: exist", "exist", "Mailbox doesn't exist: "},
-		{"Mailbox 'Temporary' not found", "Temporary", "Mailbox '' not found"},
-		{"Mailbox doesn't exist", "t", "Mailbox doesn't exist"},
-		{"Mailbox doesn't exist", "", "Mailbox doesn't exist"},
-	} {
-		if got := refusal.WithoutName(c.text, c.name); got != c.want {
-			t.Errorf("%q without %q: %q", c.text, c.name, got)
-		}
-	}
-}

@@ -149,15 +149,21 @@ var (
 	shutdownWords = []string{" shutting down", " shutdown", " restart", " in use"}
 )
 
-// findPhrase returns the zero value if text has no phrase that fits the command.
-func findPhrase(text string, login bool) phrase {
-	text = " " + strings.ToLower(text)
+// findPhrase returns the zero value if the server's own text has no phrase that fits the command.
+func findPhrase(r Response, login bool) phrase {
+	text := " " + strings.ToLower(r.Text)
 	for _, p := range phrases {
 		aboutMailbox := p.reason == NonExistent || p.reason == Denied
 		if login && aboutMailbox || !login && p.reason == WrongCredentials {
 			continue
 		}
-		if strings.Contains(text, p.words) {
+		found := strings.Count(text, p.words)
+		if found == 0 {
+			continue
+		}
+		// A refusal about a mailbox affects no other client. So a missing mailbox may have any name.
+		sent := r.Arguments.count(p.words)
+		if sent == 0 || aboutMailbox && found > sent {
 			return p
 		}
 	}
