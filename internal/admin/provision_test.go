@@ -17,6 +17,11 @@ import (
 	"github.com/starling-mail/starling/mailbox"
 )
 
+const (
+	leaver = "ann@example.org"
+	stayer = "bob@example.org"
+)
+
 // outcome returns "ok", the code of an error, "invalid", or "unavailable".
 func outcome(err error) string {
 	coded, ok := errors.AsType[*CodedError](err)
@@ -393,4 +398,13 @@ func TestAppPasswordLimit(t *testing.T) {
 	if !slices.Equal(got, []string{"name_taken", "invalid", "ok", "ok"}) {
 		t.Errorf("got %v", got)
 	}
+}
+
+func mustDo[Out any](t *testing.T, s *Service, o Operation[Out]) Out {
+	t.Helper()
+	out, err := s.Do(t.Context(), o)
+	if err != nil {
+		t.Fatal(err)
+	}
+	return out
 }

@@ -193,3 +193,6 @@ func mailDomain(host string) string {
 	}
 	return host
 }
+
+// Packaged reports whether the service of Starling's packages uses a configuration file.
+func Packaged(file string) bool { return file == DefaultConfigFile && Installed() }
