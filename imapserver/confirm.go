@@ -1,8 +1,6 @@
 package imapserver
 
 import (
-	"github.com/emersion/go-imap/v2"
-
 	"github.com/starling-mail/starling/internal/mailstore"
 	"github.com/starling-mail/starling/mailbox"
 )
@@ -12,7 +10,7 @@ import (
 //
 //   - when the arguments of a command have arrived, unless the table of commands trusts it,
 //   - after a mailbox of another user was looked up or listed,
-//   - after the session has learned of a message, and before it shows this message.
+//   - after the session has learned of a message, and before it shows this message (reader.go).
 //
 // To confirm, a session asks the store if other nodes use it too, or if this node has heard of a change
 // that may concern the session. To recheck, it asks only in the second case. That is cheap enough for each
@@ -68,36 +66,6 @@ func (c *conn) recheckCommand() error {
 	return c.permitted()
 }
 
-// confirmMessages precedes showing messages of the selected mailbox. It only rechecks if the session has
-// been confirmed since it has learned of them.
-func (c *conn) confirmMessages(uids imap.UIDSet) error {
-	if c.session.hasUnconfirmed(uids) {
-		if err := c.confirmSession(); err != nil {
-			return err
-		}
-	}
-	return c.recheckReading()
-}
-
-// recheckReading precedes each step of showing confirmed messages.
-func (c *conn) recheckReading() error {
-	if err := c.recheckSession(); err != nil {
-		return err
-	}
-	return c.checkGuest()
-}
-
-// hasUnconfirmed reports whether the client was told of one of these messages after the last confirmation.
-func (s *session) hasUnconfirmed(uids imap.UIDSet) bool {
-	_, told := s.view.Told()
-	for _, r := range uids {
-		if min(r.Stop, told) > s.confirmed {
-			return true
-		}
-	}
-	return false
-}
-
 // confirmSession confirms the login, and brings the rights on the selected mailbox up to date. The caller
 // must check these rights.
 func (c *conn) confirmSession() error {
@@ -138,16 +106,6 @@ func (c *conn) readSelectedRights() error {
 		s.rightsHeard = heard
 	}
 	return err
-}
-
-// confirmReadable reports whether the user may still read a mailbox. It follows reading messages of which
-// the session may not have been told.
-func (ac access) confirmReadable(box *mailstore.Info) (bool, error) {
-	if !ac.foreign(box) {
-		return true, ac.client.confirmLogin()
-	}
-	err := ac.confirmRights(ownerMap(box))
-	return ac.rightsOn(box).Has(reads), err
 }
 
 // confirmFound follows the lookup of a mailbox. It confirms the user's rights if it is another user's.

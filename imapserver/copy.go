@@ -128,7 +128,7 @@ func (c *conn) copyAcross(ctx context.Context, to *mailstore.Info, uids imap.UID
 	held := int64(0)
 	defer func() { c.srv.appending.Add(-held) }()
 	page := mailstore.Page{Guest: c.visitor(c.guest())}
-	for err := range mailstore.Pages(ctx, c.srv.opts.Store, from, uids, mailstore.FieldFlags|mailstore.FieldReceived, pageSize, &page) {
+	for err := range mailstore.Pages(ctx, c.reader(), from, uids, mailstore.FieldFlags|mailstore.FieldReceived, pageSize, &page) {
 		if err != nil {
 			return done, err
 		}
@@ -171,7 +171,7 @@ func (c *conn) copyAcross(ctx context.Context, to *mailstore.Info, uids imap.UID
 
 // receiveCopy reads a message so that it can be appended to another mailbox.
 func (c *conn) receiveCopy(ctx context.Context, box mailbox.ID, uid imap.UID) (mailstore.Draft, error) {
-	body, err := c.srv.opts.Store.Body(ctx, box, uid)
+	body, err := c.reader().Body(ctx, box, uid)
 	if err != nil {
 		return nil, err
 	}

@@ -14,6 +14,7 @@ import (
 	"github.com/starling-mail/starling/internal/format/imapwire"
 	"github.com/starling-mail/starling/internal/format/uidset"
 	"github.com/starling-mail/starling/internal/mailstore"
+	"github.com/starling-mail/starling/internal/mailstore/guarded"
 	"github.com/starling-mail/starling/mailbox"
 )
 
@@ -80,6 +81,32 @@ func (f *fetcher) eachHeader(uids imap.UIDSet, limit int64, do func(*mailstore.R
 	return nil
 }
 
+// eachRow reads uids of the selected mailbox page by page. It brings the view up to date with each
+// page, and then calls the function do for each existing message. A row is valid only during the
+// call.
+func (f *fetcher) eachRow(uids imap.UIDSet, fields mailstore.Fields, do func(*mailstore.Row) error) error {
+	s := f.session
+	f.page.Guest = f.visitor(s.guest)
+	for err := range mailstore.Pages(f.ctx(), &f.mail, s.box, uids, fields, pageSize, &f.page) {
+		if err == nil {
+			err = s.view.Reach(f.ctx(), f.page.ModSeq)
+		}
+		if err != nil {
+			return err
+		}
+		f.writeNewKeywords()
+		for i := range f.page.Rows {
+			if err := f.checkClient(); err != nil {
+				return err
+			}
+			if err := do(&f.page.Rows[i]); err != nil {
+				return err
+			}
+		}
+	}
+	return nil
+}
+
 // eachBody is eachRow for rows with bodies or headers.
 func (f *fetcher) eachBody(uids imap.UIDSet, fields mailstore.Fields, do func(*mailstore.Row) error) error {
 	return f.eachRow(uids, fields, func(r *mailstore.Row) error {
@@ -128,7 +155,7 @@ func (f *fetcher) bodyKey() bodyKey {
 }
 
 // openBody returns the bytes of a message.
-func openBody(ctx context.Context, store mailstore.Mail, box mailbox.ID, r *mailstore.Row) (mailstore.Body, error) {
+func openBody(ctx context.Context, store guarded.Store, box mailbox.ID, r *mailstore.Row) (mailstore.Body, error) {
 	if len(r.Body) > 0 {
 		return readBody{bytes.NewReader(r.Body)}, nil
 	}

@@ -12,12 +12,14 @@ import (
 	"github.com/starling-mail/starling/internal/format/imapwire"
 	"github.com/starling-mail/starling/internal/format/message"
 	"github.com/starling-mail/starling/internal/mailstore"
+	"github.com/starling-mail/starling/internal/mailstore/guarded"
 )
 
 // A sectionWriter writes the requested sections of one message. The method prepare finds
 // all errors that can be found before the first byte of the response.
 type sectionWriter struct {
 	*conn
+	mail   *guarded.Reader // opens body; nil if that is open already
 	body   mailstore.Body
 	pieces []piece
 	held   int // bytes of header fields in pieces
@@ -79,7 +81,7 @@ func (w *sectionWriter) open(r *mailstore.Row) (err error) {
 		w.body = w.srv.downloads.take(w.key)
 	}
 	if w.body == nil {
-		w.body, err = openBody(w.ctx(), w.srv.opts.Store, w.session.box, r)
+		w.body, err = openBody(w.ctx(), w.mail, w.session.box, r)
 	}
 	if err != nil {
 		w.body = nil

@@ -60,7 +60,7 @@ func randomTraffic(seed uint64) (commands, responses []byte) {
 	for i := range 40 {
 		set := strings.Repeat(fmt.Sprint(seed, ","), random.IntN(1<<random.IntN(14)))
 		text := strings.Repeat(fmt.Sprintf("%d UNAUTHENTICATE {%d}\r\n", seed, i), random.IntN(1<<random.IntN(14)))
-		commands = fmt.Appendf(commands, "a%d SEARCH %s1 TEXT {%d+}\r\n%s\r\n", i, set, len(text), text)
+		commands = fmt.Appendf(commands, "a%d SEARCH %s1\r\nb%[1]d APPEND x {%[3]d+}\r\n%s\r\n", i, set, len(text), text)
 		responses = fmt.Appendf(responses, "* SEARCH %s\r\n* 1 FETCH (BODY[] {%d}\r\n%s)\r\n", set, len(text), text)
 	}
 	return commands, responses

@@ -13,6 +13,7 @@ import (
 	"github.com/starling-mail/starling/internal/format/imapwire"
 	"github.com/starling-mail/starling/internal/format/uidset"
 	"github.com/starling-mail/starling/internal/mailstore"
+	"github.com/starling-mail/starling/internal/mailstore/guarded"
 	"github.com/starling-mail/starling/internal/tracker"
 	"github.com/starling-mail/starling/mailbox"
 )
@@ -38,12 +39,11 @@ type searcher struct {
 type searcherClient interface {
 	waitingClient
 	stoppable
-	confirmMessages(uids imap.UIDSet) error
 	flagsAtOnce() uint32
 	loadsFlags() bool
 	log(e *zerolog.Event) *zerolog.Event
 	logFailure(level zerolog.Level, command string, err error, what string)
-	recheckReading() error
+	reader() guarded.Reader
 	untagged(kind imap.StatusResponseType, code imap.ResponseCode, text string)
 	visitor(isGuest bool) mailbox.AccountID
 	writeNewKeywords()
@@ -129,14 +129,11 @@ func (sr *searcher) find(s *search, keys imapwire.SearchAnd) (found, error) {
 		return found{}, err
 	}
 	uids := sr.session.view.ResolveUIDs(s.within).UIDs
-	if err := sr.client.confirmMessages(uids); err != nil {
-		return found{}, err
-	}
 	result, err := sr.findAmong(s, keys, uids)
 	if err != nil {
 		return result, err
 	}
-	return result, sr.client.recheckReading()
+	return result, sr.client.reader().Permit(sr.client.ctx(), lastOf(uids))
 }
 
 // findAmong continues find with a compiled search.

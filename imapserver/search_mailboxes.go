@@ -2,6 +2,7 @@ package imapserver
 
 import (
 	"context"
+	"math"
 	"slices"
 	"strings"
 	"time"
@@ -140,8 +141,11 @@ func (sr *searcher) findUnselected(box *mailstore.Info, keys imapwire.SearchAnd,
 	if err != nil || len(result.uids) == 0 {
 		return found{}, err
 	}
-	isReadable, err := sr.access.confirmReadable(box)
-	if err != nil || !isReadable {
+	err = sr.access.reader(box).Permit(sr.client.ctx(), math.MaxUint32)
+	if err == errNoMailbox {
+		return found{}, nil
+	}
+	if err != nil {
 		return found{}, err
 	}
 	return result, nil
