@@ -47,7 +47,8 @@ that decide on folder names are kept: keep_separator, emulate_utf8, and a hidden
 
 Without --upstream, Starling keeps the mail itself. The command adds the first
 administrator, and prints DNS records and the settings of Postfix. Existing users are kept.
-An existing configuration is kept if it has the same names, data directory and certificate.`,
+An existing configuration is kept if it has the same names, data directory and certificate.
+With --sieve, it also writes a rule that files spam into Junk, and turns on ManageSieve and POP3.`,
 		Example: `  imapd setup imap.example.org --upstream dovecot.example.org --acme
   imapd setup --upstream 192.0.2.5 --upstream-ca ca.pem --upstream-name dovecot.internal
   imapd setup --upstream dovecot.example.org --join 192.0.2.11,192.0.2.12 --new-cluster
@@ -88,7 +89,10 @@ An existing configuration is kept if it has the same names, data directory and c
 	cmd.Flags().BoolVar(&o.Console, "console", false,
 		"turn on the web console, on port 8443 (default: ask on a terminal)")
 	cmd.Flags().BoolVar(&o.Sieve, "sieve", false, "file spam into Junk, let filters send mail, and serve ManageSieve and POP3")
-
+	for _, name := range removedSetupFlags {
+		cmd.Flags().String(name, "", "no longer works")
+		cmd.Flags().Lookup(name).Hidden = true
+	}
 	cmd.Flags().BoolVar(&o.Replace, "yes", false, "replace an existing configuration without asking")
 	cmd.Flags().AddFlagSet(proxyFlags)
 	annotateFlags(cmd, explicitFalse, "console") // it answers the question
@@ -129,8 +133,17 @@ func proxySetupFlags(p *setup.ProxyOptions) *pflag.FlagSet {
 	return f
 }
 
+// removedSetupFlags have configured a Dovecot beside the store.
+var removedSetupFlags = []string{"scripts", "dovecot"}
+
 // checkSetupUsage returns an error if the arguments fit neither a proxy nor a server.
 func checkSetupUsage(cmd *cobra.Command, args []string, proxyFlags *pflag.FlagSet) (err error) {
+	for _, name := range removedSetupFlags {
+		if cmd.Flags().Changed(name) {
+			return fmt.Errorf("--%s no longer works, because Starling runs Sieve without Dovecot: leave it out, "+
+				`and copy existing scripts with "imapd sieve import DIR" (docs/guides/upgrading.md)`, name)
+		}
+	}
 	if cmd.Flags().Changed("upstream") {
 		if cmd.Flags().Changed("sieve") {
 			return errors.New("--sieve is only for a server that keeps the mail itself; " +

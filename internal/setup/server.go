@@ -37,13 +37,13 @@ func (s *setup) setUpServer() (Result, error) {
 	if err := s.writeServerConfig(conf.Bytes()); err != nil {
 		return Result{}, err
 	}
-	if err := s.addFirstAdmin(); err != nil {
-		return Result{}, err
-	}
 	if s.Sieve {
-		if err := s.addFilters(); err != nil {
+		if err := s.writeSiteRules(); err != nil {
 			return Result{}, err
 		}
+	}
+	if err := s.addFirstAdmin(); err != nil {
+		return Result{}, err
 	}
 	return Result{NextSteps: steps.String()}, s.env.Control.Release()
 }

@@ -44,10 +44,7 @@ type Options struct {
 	CertNamed bool   // the administrator has named them; otherwise those of certbot are preferred
 	ACME      bool   // the server gets its certificate itself
 	Console   bool   // the server has web pages
-
-	Sieve   bool   // Dovecot filters the mail
-	Dovecot string // the path of Dovecot's configuration
-	Scripts string // the directory of the filters
+	Sieve     bool   // it files spam, lets scripts send mail, and serves ManageSieve and POP3
 
 	Proxy *ProxyOptions // nil: the server keeps the mail itself
 }
@@ -87,8 +84,6 @@ type setup struct {
 	HasUser      bool     // the machine has the user imapd
 	HasCert      bool     // Cert and Key are a pair that has not expired
 	MissingNames []string // for which this certificate is not valid
-
-	Filter, Password string // the administrator as whom Dovecot logs in
 }
 
 // Run writes the configuration and the files that it names. They belong to the user of this process.
@@ -172,7 +167,7 @@ func (s *setup) choosePaths() error {
 		s.Cert = certbot + "/fullchain.pem"
 		s.Key = certbot + "/privkey.pem"
 	}
-	for _, path := range []*string{&s.File, &s.Data, &s.Cert, &s.Key, &s.Dovecot, &s.Scripts} {
+	for _, path := range []*string{&s.File, &s.Data, &s.Cert, &s.Key} {
 		absolute, err := filepath.Abs(*path)
 		if err != nil {
 			return err

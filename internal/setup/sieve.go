@@ -6,29 +6,37 @@ import (
 	"io/fs"
 	"os"
 	"path/filepath"
-
-	"github.com/starling-mail/starling/internal/node"
 )
 
-// setupSpam is the filter that runs before those of the users.
+// setupSpam is the script that runs before those of the users.
 //
 //go:embed templates/setupspam.sieve
 var setupSpam []byte
 
-const (
-	// DovecotMark begins the configurations of Dovecot that earlier releases have written.
-	DovecotMark = `# Created by "imapd setup --sieve"`
-	// ScriptsLink is a symbolic link in the data directory to the directory of Dovecot's Sieve scripts.
-	ScriptsLink = node.ScriptsLink
-)
+// SiteRules returns the path that a new configuration has in sieve.before.
+func (s *setup) SiteRules() string { return filepath.Join(filepath.Dir(s.File), "before.sieve") }
 
-// Before returns the path of the site's rules.
-func (s *setup) Before() string { return filepath.Join(filepath.Dir(s.File), "before.sieve") }
-
-// addFilters writes the site's rules, unless their file exists: the administrator may have changed it.
-func (s *setup) addFilters() error {
-	if _, err := os.Stat(s.Before()); !errors.Is(err, fs.ErrNotExist) {
+// writeSiteRules writes the spam rule if the configuration names its file. An existing file stays,
+// because the administrator may have changed it.
+func (s *setup) writeSiteRules() error {
+	c, err := s.env.LoadConfig()
+	if err != nil {
 		return err
 	}
-	return os.WriteFile(s.Before(), setupSpam, 0o644)
+	file := s.SiteRules()
+	if c.Sieve.Before != file {
+		return nil
+	}
+	err = writeNew(file, setupSpam)
+	if errors.Is(err, fs.ErrExist) {
+		return s.reportf("%s stays as it is", file)
+	}
+	if err != nil {
+		return err
+	}
+	// The user of the service must be able to read it.
+	if err := os.Chmod(file, 0o644); err != nil {
+		return err
+	}
+	return s.reportf("The rule that files spam into Junk is in %s", file)
 }

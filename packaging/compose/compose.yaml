@@ -47,6 +47,7 @@ services:
     ports:
       - "143:10143"
       - "993:10993"
+#sieve       - "4190:14190"
       - "127.0.0.1:24:10024" # LMTP has no login: only for a mail server on this machine
     volumes: ["./haproxy.cfg:/usr/local/etc/haproxy/haproxy.cfg:ro"]
     networks:

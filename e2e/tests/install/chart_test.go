@@ -95,6 +95,7 @@ func TestChartConfiguration(t *testing.T) {
 		{"cluster.rebalance = false\nlmtp.trusted = ['10.0.0.0/8']\nsasl.trusted = ['10.0.0.0/8']\n" + withS3,
 			"service.proxyFrom={10.0.0.0/8}", "postgres [] broadcast false [imap+PROXY imaps+PROXY lmtp sasl]"},
 		{proxy + "pop3 = ':995'\n", "replicas=1,service.ports.pop3s=995", "none [] broadcast true [imap imaps pop3s]"},
+		{withS3, "service.ports.managesieve=4190,service.ports.pop3s=995", "postgres [] broadcast true [imap imaps managesieve pop3s]"},
 		{withBlobs, sharedBlobs, "postgres [] broadcast true [imap imaps]"},
 		{withPool, "replicas=5", "none [mail-starling-0 mail-starling-1 mail-starling-2] broadcast true [imap imaps]"},
 		{"director.voters = ['mail-starling-0']\n" + withPool, "replicas=1", "none [mail-starling-0] broadcast true [imap imaps]"},
@@ -135,7 +136,8 @@ func TestChartConfiguration(t *testing.T) {
 		{withS3, "prometheus.labels.x=1", "want string"},
 		{withS3, "data.size=5GB", "5GB"},
 		{withS3, "service.ports.imap=993", "the same port"},
-		{withS3, "service.ports.pop3=110", "only a proxy"},
+		{withS3, "service.ports.submission=587", "only a proxy"},
+		{"sieve.before = '/rules/before.sieve'\n" + withS3, "sieve.before=keep;", "remove sieve.before"},
 		{withS3, "service.proxyFrom={10.0.0.1}", "prefix length"},
 		{withS3, "service.type=NodePort,service.loadBalancerClass=x", "needs service.type=LoadBalancer"},
 		{withS3, "service.loadBalancerSourceRanges={10.0.0.1}", "loadBalancerSourceRanges"},
@@ -296,11 +298,34 @@ spec: {group: %[2]s, scope: Namespaced, names: {plural: %[1]s, kind: %[3]s}, ver
 	}
 }
 
+// TestChartSiteRules: the pods get the value sieve.before as a file, which their configuration names.
+func TestChartSiteRules(t *testing.T) {
+	t.Parallel()
+	const rules = "# Grüße <&>\r\nif size :over 10M {\n\tdiscard;\n}\n"
+	file := e2e.WriteFile(t, t.TempDir(), "before.sieve", rules)
+	files := render(t, "sieve.smtp = 'postfix:25'\n"+withS3, "--set-file", "sieve.before="+file)["ConfigMap"].Data
+	if files["before.sieve"] != rules {
+		t.Errorf("before.sieve is %q", files["before.sieve"])
+	}
+	e2e.WantOutput(t, files["config.toml"], `before = "/etc/imapd/before.sieve"`, `smtp = "postfix:25"`)
+}
+
 // TestCompose: Compose, Starling and HAProxy accept the files in packaging/compose, and these agree
-// on ports and addresses.
+// on ports and addresses, also with the lines that turn on filters.
 func TestCompose(t *testing.T) {
 	t.Parallel()
 	const folder = "../packaging/compose/"
+	checkCompose(t, folder)
+
+	withFilters := t.TempDir() + "/"
+	e2e.Must(t, os.CopyFS(withFilters, os.DirFS(folder)))
+	e2e.Run(t, "sed", "-i", "s/^#sieve //", withFilters+"compose.yaml", withFilters+"imapd/config.toml")
+	if c := checkCompose(t, withFilters); c.Sieve.SMTP == "" || len(c.Listen) != 4 {
+		t.Errorf("with filters: %+v, %+v", c.Sieve, c.Listen)
+	}
+}
+
+func checkCompose(t *testing.T, folder string) *config.Config {
 	cmd := exec.CommandContext(t.Context(), e2e.Conda(t, "docker-compose"), "--file", folder+"compose.yaml", "config", "--format", "json")
 	cmd.Env = []string{"HOME=" + t.TempDir(), "STARLING_IMAGE=starling:test"}
 	out, err := cmd.CombinedOutput()
@@ -355,4 +380,5 @@ func TestCompose(t *testing.T) {
 	// Without the engine's name server, the nodes' names must not be looked up.
 	offline := strings.NewReplacer("parse-resolv-conf", "nameserver none 127.0.0.1:1", "libc,none", "none").Replace(string(balancing))
 	e2e.Run(t, "haproxy", "-c", "-f", e2e.WriteFile(t, t.TempDir(), "haproxy.cfg", offline))
+	return c
 }

@@ -14,6 +14,11 @@ replicas: 3
 # use PostgreSQL, and need [store.s3] or a shared volume at store.postgres.blobs. Required.
 config: ""
 
+sieve:
+  # The Sieve rules that run before each user's own, best given by --set-file sieve.before=before.sieve.
+  # The chart sets sieve.before in config to their file.
+  before: ""
+
 # A Secret whose keys become files in /secrets: cluster.keys, for PostgreSQL dsn, and all others
 # that config names, as in secret_key = "file:/secrets/s3-secret". Empty: the name of the StatefulSet.
 secretName: ""
@@ -47,8 +52,8 @@ service:
   # Both also apply to the Services for the console and for mail servers.
   ipFamilyPolicy: ""
   ipFamilies: []
-  # Ports by the protocols of [[listen]]; null removes one. A proxy may add pop3, pop3s,
-  # managesieve, submission and submissions.
+  # Ports by the protocols of [[listen]]; null removes one. You may add pop3, pop3s and
+  # managesieve, and for a proxy also submission and submissions.
   ports:
     imap: 143
     imaps: 993

@@ -13,10 +13,14 @@
 {{- end -}}
 {{- $ports := include "starling.ports" . | fromYaml -}}
 {{- if ne (len $ports) (values $ports | uniq | len) }}{{ fail (printf "service.ports: two protocols have the same port: %v" $ports) }}{{ end -}}
-{{- range omit $ports "imap" "imaps" "lmtp" "sasl" | keys | sortAlpha -}}
+{{- range omit $ports "imap" "imaps" "lmtp" "sasl" "managesieve" "pop3" "pop3s" | keys | sortAlpha -}}
   {{- if not (or $given.upstream $given.proxy) }}{{ fail (printf "service.ports.%s: only a proxy has this protocol, and config has no [[upstream]]" .) }}{{ end -}}
 {{- end -}}
 {{- $config := mergeOverwrite (include "starling.defaults" . | fromToml) $given -}}
+{{- if include "starling.siteRules" . -}}
+  {{- if dig "sieve" "before" nil $given }}{{ fail "config: remove sieve.before, or the value sieve.before" }}{{ end -}}
+  {{- $config = mergeOverwrite $config (dict "sieve" (dict "before" "/etc/imapd/before.sieve")) -}}
+{{- end -}}
 
 {{- if not (dig "store" "kind" "" $config) -}}
   {{- if and $given.upstream (dig "store" "s3" nil $given) }}{{ fail "config: with an [[upstream]], remove [store.s3] or set store.kind = 'postgres'" }}{{ end -}}
@@ -44,6 +48,11 @@
   {{- end -}}
 {{- end -}}
 {{- toToml $config -}}
+{{- end }}
+
+{{/* With --reuse-values, the values of an older chart have no sieve. */}}
+{{- define "starling.siteRules" -}}
+{{- (.Values.sieve | default dict).before | default "" -}}
 {{- end }}
 
 {{/* Mail on a volume that only one pod sees would be missing on the others, and lost with the pod. */}}

@@ -12,4 +12,7 @@ metadata:
 data:
   config.toml: |
     {{- include "starling.config" . | nindent 4 }}
+  {{- with include "starling.siteRules" . }}
+  before.sieve: {{ toJson . }}
+  {{- end }}
 {{- end }}

@@ -28,7 +28,7 @@ spec:
         {{ quote $label }}: {{ quote $value }}
         {{- end }}
       annotations:
-        checksum/config: {{ include "starling.config" . | sha256sum | quote }}
+        checksum/config: {{ print (include "starling.config" .) (include "starling.siteRules" .) | sha256sum | quote }}
         {{- range $annotation, $value := .Values.podAnnotations }}
         {{- if eq $annotation "checksum/config" }}{{ fail "podAnnotations: the chart sets checksum/config" }}{{ end }}
         {{ quote $annotation }}: {{ quote $value }}
