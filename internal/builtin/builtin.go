@@ -1,4 +1,4 @@
-// Package builtin serves ManageSieve and POP3 for users of the built-in store. Package passthrough has
+// Package builtin serves POP3 for users of the built-in store. Package passthrough has
 // verified and answered the login.
 package builtin
 
@@ -9,10 +9,7 @@ import (
 	"io"
 	"strings"
 
-	"github.com/rs/zerolog"
-
 	"github.com/starling-mail/starling/internal/mailstore"
-	"github.com/starling-mail/starling/internal/sieve"
 	"github.com/starling-mail/starling/mailbox"
 )
 
@@ -20,9 +17,7 @@ import (
 type Options struct {
 	Store   mailstore.Mail
 	Account mailbox.AccountID
-	Sends   bool                        // scripts may redirect and reply
 	Confirm func(context.Context) error // asks the store whether the login still holds
-	Log     zerolog.Logger
 }
 
 type session struct {
@@ -59,26 +54,6 @@ func (p *POP3) Serve(ctx context.Context, conn io.ReadWriter) error {
 		}
 	}
 	return io.EOF
-}
-
-// A Sieve is a session of ManageSieve.
-type Sieve struct{ session }
-
-// OpenSieve returns a new session.
-func OpenSieve(o Options) *Sieve {
-	return &Sieve{session{Options: o, store: o.Store, account: o.Account}}
-}
-
-// SieveCapabilities returns the capabilities before the login.
-func SieveCapabilities() []string {
-	return []string{`"SIEVE" ` + quote(strings.Join(sieve.Extensions, " ")), `"VERSION" "1.0"`}
-}
-
-// Serve implements passthrough.LocalSession.
-func (s *Sieve) Serve(ctx context.Context, conn io.ReadWriter) error {
-	s.begin(ctx, conn)
-	s.serveSieve()
-	return s.w.Flush()
 }
 
 func (s *session) begin(ctx context.Context, conn io.ReadWriter) {

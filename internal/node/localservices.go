@@ -2,12 +2,13 @@ package node
 
 import (
 	"context"
-
-	"github.com/rs/zerolog"
+	"net/netip"
 
 	"github.com/starling-mail/starling/internal/auth"
 	"github.com/starling-mail/starling/internal/auth/logincheck"
 	"github.com/starling-mail/starling/internal/builtin"
+	"github.com/starling-mail/starling/internal/filters"
+	"github.com/starling-mail/starling/internal/filters/managesieve"
 	"github.com/starling-mail/starling/internal/frontend"
 	"github.com/starling-mail/starling/internal/proxy/passthrough"
 	"github.com/starling-mail/starling/mailbox"
@@ -22,7 +23,7 @@ func (n *storeStage) localService(service passthrough.Service) *passthrough.Loca
 }
 
 func (n *storeStage) pop3Service() *passthrough.LocalService {
-	open := func(ctx context.Context, login auth.Login) (passthrough.LocalSession, error) {
+	open := func(ctx context.Context, login auth.Login, _ netip.Addr) (passthrough.LocalSession, error) {
 		return builtin.OpenPOP3(ctx, builtin.Options{Store: n.local, Account: login.Account, Confirm: n.confirmation(login)})
 	}
 	return &passthrough.LocalService{
@@ -34,28 +35,24 @@ func (n *storeStage) pop3Service() *passthrough.LocalService {
 
 func (n *storeStage) manageSieveService() *passthrough.LocalService {
 	c := n.config.Load()
-	open := func(_ context.Context, login auth.Login) (passthrough.LocalSession, error) {
-		return builtin.OpenSieve(builtin.Options{
-			Store:   n.local,
-			Account: login.Account,
-			Sends:   c.Sieve.SMTP != "",
+	editor := n.newScriptEditor(c)
+	open := func(_ context.Context, login auth.Login, remote netip.Addr) (passthrough.LocalSession, error) {
+		author := filters.Author{Via: "managesieve", AppPassword: login.AppPasswordName(), Remote: remote.String()}
+		if login.Agent != nil {
+			author.Agent = login.Agent.Name
+		}
+		return &managesieve.Session{
+			Editor:  editor,
+			Owner:   filters.Owner{Account: login.Account, Name: login.Name},
+			Author:  author,
 			Confirm: n.confirmation(login),
-			Log:     n.loginLog(login),
-		}), nil
+		}, nil
 	}
-	return &passthrough.LocalService{Capabilities: builtin.SieveCapabilities(), Autologout: c.IMAP.Autologout, Open: open}
-}
-
-// loginLog returns a log whose lines name the user and the credential of a login.
-func (n *storeStage) loginLog(login auth.Login) zerolog.Logger {
-	log := n.log.With().Str("user", login.Name)
-	if login.Agent != nil {
-		log = log.Str("authcid", login.Agent.Name)
+	return &passthrough.LocalService{
+		Capabilities: managesieve.Capabilities(editor.CanSend),
+		Autologout:   c.IMAP.Autologout,
+		Open:         open,
 	}
-	if name := login.AppPasswordName(); name != "" {
-		log = log.Str("app_password", name)
-	}
-	return log.Logger()
 }
 
 var errLoginUnconfirmed = &mailbox.Error{Kind: mailbox.Unavailable, Op: "confirm the login"}

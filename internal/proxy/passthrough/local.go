@@ -5,6 +5,7 @@ import (
 	"errors"
 	"io"
 	"net"
+	"net/netip"
 	"time"
 
 	"github.com/starling-mail/starling/internal/auth"
@@ -19,7 +20,7 @@ type LocalService struct {
 	Autologout time.Duration
 	// Open prepares the session of a verified login. Its error refuses the login as a temporary
 	// failure. Serve may never be called, so Open must hold nothing that needs a release.
-	Open func(context.Context, auth.Login) (LocalSession, error)
+	Open func(ctx context.Context, login auth.Login, remote netip.Addr) (LocalSession, error)
 }
 
 // A LocalSession speaks a protocol with a client whose login has been accepted and answered.
@@ -40,7 +41,7 @@ var localWelcome = map[Service]string{POP3: "+OK Logged in", ManageSieve: `OK "L
 func (c *client) openLocal(ctx context.Context, t *Target) (*server, response, error) {
 	ctx, cancel := context.WithTimeout(ctx, c.srv.o.DialTimeout)
 	defer cancel()
-	session, err := t.Local.Open(ctx, t.Login)
+	session, err := t.Local.Open(ctx, t.Login, c.remote)
 	if err != nil {
 		return nil, response{}, err
 	}

@@ -44,7 +44,7 @@ func (s echoSession) Serve(ctx context.Context, conn io.ReadWriter) error {
 // startLocal serves POP3 by a LocalService, which cannot open the account of "broken".
 func startLocal(t *testing.T, autologout time.Duration) (*passthroughTest, func() *dialogue) {
 	service := &LocalService{Capabilities: []string{"UIDL"}, Autologout: autologout}
-	service.Open = func(_ context.Context, login auth.Login) (LocalSession, error) {
+	service.Open = func(_ context.Context, login auth.Login, _ netip.Addr) (LocalSession, error) {
 		if login.Name == "broken" {
 			return nil, errors.New("the store is down")
 		}
