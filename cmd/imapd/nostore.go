@@ -11,7 +11,7 @@ import (
 // storeCommands and their subcommands see only the built-in store, and never the backends.
 var storeCommands = []string{
 	"account", "acl", "check-store", "events watches", "export", "import", "index", "mail", "mailbox", "quota",
-	"resume-cleanup", "store-format", "user",
+	"resume-cleanup", "sieve", "store-format", "user",
 }
 
 const missingStoreNote = `This command is for the built-in store, and this node has none (store.kind = "none").`

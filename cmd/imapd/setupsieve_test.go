@@ -42,7 +42,7 @@ func TestSetupSieve(t *testing.T) {
 		t.Errorf("[sieve] is %+v", c.Sieve)
 	}
 	for _, protocol := range []string{config.ProtocolManageSieve, config.ProtocolPOP3, config.ProtocolPOP3S} {
-		if !slices.ContainsFunc(c.Listen, func(l config.Listener) bool { return l.Protocol == protocol }) {
+		if !slices.ContainsFunc(c.Listen, func(l config.Listen) bool { return l.Protocol == protocol }) {
 			t.Errorf("no listener for %s", protocol)
 		}
 	}

@@ -118,7 +118,11 @@ mailboxes: these stay valid, and "imapd acl list USER" shows them.`,
 		Example: `  imapd user app-password revoke alice@example.org Phone`,
 		Args:    cobra.ExactArgs(2),
 		RunE: func(cmd *cobra.Command, args []string) error {
-			return a.changeLogin(args[0], admin.RevokeAppPassword{User: args[0], Name: args[1]})
+			if err := a.changeLogin(args[0], admin.RevokeAppPassword{User: args[0], Name: args[1]}); err != nil {
+				return err
+			}
+			a.warnOfForwardings(args[0])
+			return nil
 		},
 	}
 }

@@ -28,7 +28,6 @@ Only "imapd user enable" lifts the lock. A new password or an import does not.`,
 				a.warn(args[0] + " had no account yet, and now has a locked one: check the spelling")
 			}
 			a.warnAfterLock(args[0])
-			a.warnOfRedirects(args[0])
 			return a.tellLoggedOut(args[0])
 		},
 	}
@@ -85,6 +84,7 @@ func (a *app) warnAfterLock(user string) {
 	route := a.loginRoute(user)
 	a.warnOfAll(route.OtherAccessNotes(user)...)
 	a.warnOfAll(route.BackendNote(a.normalized(user)))
+	a.warnOfForwardings(user)
 }
 
 // warnOfRemainingAccess names the access to a user's mail that a kick leaves.

@@ -80,6 +80,7 @@ func (a *app) changePassword(user string, o admin.Operation[admin.None]) error {
 	if state.Locked {
 		a.warnOfLock(state.User)
 	}
+	a.warnOfForwardings(user)
 	return nil
 }
 

@@ -8,6 +8,7 @@ import (
 
 	"github.com/starling-mail/starling/internal/auth"
 	"github.com/starling-mail/starling/internal/base/display"
+	"github.com/starling-mail/starling/internal/filters"
 )
 
 // The notes in this file tell an administrator which access a user keeps. Each is a sentence without its
@@ -81,4 +82,26 @@ func quoteNames(names []string) string {
 		quoted[i] = strconv.Quote(name)
 	}
 	return strings.Join(quoted, ", ")
+}
+
+// ForwardingNote says so if a user's filter sends mail, which no change of the user's access stops. The
+// addresses come last, because there may be many.
+func ForwardingNote(user string, f filters.Forwardings) string {
+	if f.IsZero() {
+		return ""
+	}
+	const format = `the filter of %s stays active until "imapd sieve activate %s --none", and %s`
+	return fmt.Sprintf(format, user, display.ShellWord(user), DescribeForwardings(f))
+}
+
+// DescribeForwardings returns words such as "sends a vacation reply and forwards mail to ann@example.com".
+func DescribeForwardings(f filters.Forwardings) string {
+	var actions []string
+	if f.Vacation {
+		actions = append(actions, "sends a vacation reply")
+	}
+	if len(f.Addresses) > 0 {
+		actions = append(actions, "forwards mail to "+display.Printable(strings.Join(f.Addresses, ", ")))
+	}
+	return strings.Join(actions, " and ")
 }

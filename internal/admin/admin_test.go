@@ -20,6 +20,7 @@ import (
 	"github.com/google/go-cmp/cmp"
 
 	"github.com/starling-mail/starling/internal/auth"
+	"github.com/starling-mail/starling/internal/filters"
 	"github.com/starling-mail/starling/internal/mailstore"
 	"github.com/starling-mail/starling/internal/mailstore/sqlite"
 	"github.com/starling-mail/starling/internal/testsupport/emptystore"
@@ -49,6 +50,11 @@ func (d *delivered) Deliver(_ context.Context, to, from string, r io.Reader) err
 	b, err := io.ReadAll(r)
 	d.to, d.from, d.text = to, from, string(b)
 	return err
+}
+
+func (d *delivered) Simulate(_ context.Context, to, from string, r io.Reader) (filters.Report, error) {
+	text, err := io.ReadAll(r)
+	return filters.Report{Actions: []filters.Action{{Kind: "store", Target: to, Note: from + " " + string(text)}}}, err
 }
 
 // newService returns a Service with an empty store.

@@ -177,10 +177,24 @@ func NewHandler(s *Service) http.Handler {
 // maxRequest is the largest size of a request's JSON, in bytes.
 const maxRequest = 1 << 20
 
+// A largeRequest is an operation with another limit than maxRequest.
+type largeRequest interface {
+	maxRequest() int64
+}
+
+var (
+	_ largeRequest = ImportScripts{}
+	_ largeRequest = AdoptScripts{}
+)
+
 // read reads the operation that a request describes: some fields are in its path, the others in its
 // body. It also tells LogCommands the command, and the fields with the tag "log".
 func (h *handler) read(w http.ResponseWriter, r *http.Request, o any) error {
-	body := json.NewDecoder(http.MaxBytesReader(w, r.Body, maxRequest))
+	limit := int64(maxRequest)
+	if large, ok := o.(largeRequest); ok {
+		limit = large.maxRequest()
+	}
+	body := json.NewDecoder(http.MaxBytesReader(w, r.Body, limit))
 	if _, disconnects := o.(*Disconnect); disconnects { // an ignored filter would select everybody
 		if r.URL.RawQuery != "" {
 			return badRequest(errors.New(`parameters are not allowed: select connections in the body, as in {"user": "NAME"}`))

@@ -38,8 +38,16 @@ var operations = []handler{
 	answers[DeleteRemoved]("DELETE /v1/removed/{user}", "user remove"),
 	answers[RestoreUserFrom]("POST /v1/backups/user", "user restore"),
 
+	lists[ListScripts]("GET /v1/sieve", ""),
 	answers[GetScripts]("GET /v1/users/{user}/sieve", ""),
-	answers[ChangeScripts]("POST /v1/users/{user}/sieve", "sieve"),
+	answers[GetForwardings]("GET /v1/users/{user}/forwardings", ""),
+	answers[PutScript]("PUT /v1/users/{user}/sieve", "sieve put"),
+	answers[ActivateScript]("PUT /v1/users/{user}/sieve/active", "sieve activate"),
+	answers[DeleteScript]("DELETE /v1/users/{user}/sieve", "sieve delete"),
+	answers[FindOwner]("GET /v1/owner", ""),
+	// The log already has a line for each user whose scripts these change.
+	answers[ImportScripts]("POST /v1/users/{user}/sieve/import", ""),
+	answers[AdoptScripts]("POST /v1/users/{user}/sieve/adopt", ""),
 
 	answers[ListGrants]("GET /v1/grants", ""),
 	answers[CheckGrant]("POST /v1/grants/{user}/check", ""),
@@ -140,5 +148,6 @@ var operations = []handler{
 	lists[listRows]("GET /v1/mailboxes/{box}/messages?from={from}", ""),
 	{"GET /v1/mailboxes/{box}/messages/{uid}", "", nil, serveBody},
 	{"POST /v1/mailboxes/{box}/messages", "", nil, serveAppend},
+	{"POST /v1/sieve/test", "", nil, serveSimulate},
 	{"POST /v1/deliver", "", nil, serveDeliver}, // the log already has a line for each delivery
 }

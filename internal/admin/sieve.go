@@ -2,73 +2,140 @@ package admin
 
 import (
 	"context"
-	"fmt"
+	"encoding/json"
+	"io"
+	"net/http"
+	"net/url"
 
 	"github.com/starling-mail/starling/internal/filters"
 	"github.com/starling-mail/starling/mailbox"
 )
 
-// GetScripts returns a user's Sieve scripts.
+// This file has the operations that read Sieve scripts.
+
+// UserScripts describe the scripts of one user.
+type UserScripts struct {
+	User        string              `json:"user"`
+	Scripts     []ScriptInfo        `json:"scripts"`
+	Forwardings filters.Forwardings `json:"forwardings"`
+}
+
+// A ScriptInfo describes one script.
+type ScriptInfo struct {
+	Name   string `json:"name"`
+	Size   int    `json:"size"` // in bytes
+	Active bool   `json:"active"`
+}
+
+// ListScripts reports the users who have scripts: all of them, or only User.
+type ListScripts struct {
+	User string `json:"user,omitempty"`
+}
+
+func (o ListScripts) each(ctx context.Context, s *Service, report func(UserScripts)) error {
+	users, err := s.users(ctx, listOfName(o.User))
+	if err != nil {
+		return err
+	}
+	for _, u := range users {
+		scripts, err := filters.Read(ctx, s.Store, u.Account)
+		if mailbox.KindOf(err) == mailbox.NonExistent { // removed since the listing
+			continue
+		}
+		if err != nil {
+			return err
+		}
+		if len(scripts.Texts) == 0 {
+			continue
+		}
+		described := UserScripts{User: u.Name, Forwardings: scripts.Forwardings()}
+		for _, name := range scripts.Names() {
+			info := ScriptInfo{Name: name, Size: len(scripts.Texts[name]), Active: name == scripts.Active}
+			described.Scripts = append(described.Scripts, info)
+		}
+		report(described)
+	}
+	return nil
+}
+
+// A ScriptSet has the scripts of one user. The texts are bytes, because JSON keeps only valid UTF-8.
+type ScriptSet struct {
+	Texts  map[string][]byte `json:"texts"` // by name
+	Active string            `json:"active,omitempty"`
+}
+
+// NewScriptSet returns a set of these scripts.
+func NewScriptSet(texts map[string]string, active string) ScriptSet {
+	set := ScriptSet{Texts: make(map[string][]byte, len(texts)), Active: active}
+	for name, text := range texts {
+		set.Texts[name] = []byte(text)
+	}
+	return set
+}
+
+// Strings returns the texts by their names.
+func (s ScriptSet) Strings() map[string]string {
+	texts := make(map[string]string, len(s.Texts))
+	for name, text := range s.Texts {
+		texts[name] = string(text)
+	}
+	return texts
+}
+
+// GetScripts returns a user's scripts.
 type GetScripts struct {
 	User string `json:"-"`
 }
 
-func (o GetScripts) do(ctx context.Context, s *Service) (filters.Set, error) {
+func (o GetScripts) do(ctx context.Context, s *Service) (ScriptSet, error) {
 	u, err := s.userByName(ctx, o.User)
 	if err != nil {
-		return filters.Set{}, err
+		return ScriptSet{}, err
 	}
-	return filters.Load(ctx, s.Store, u.Account)
+	scripts, err := filters.Read(ctx, s.Store, u.Account)
+	return NewScriptSet(scripts.Texts, scripts.Active), err
 }
 
-// ChangeScripts changes a user's Sieve scripts in one step.
-type ChangeScripts struct {
-	User     string            `json:"-"`
-	Put      map[string]string `json:"put,omitempty"`
-	Delete   string            `json:"delete,omitempty"`
-	Activate *string           `json:"activate,omitempty"`
-	Import   bool              `json:"import,omitempty"` // only the active script must be right
+// GetForwardings returns the ways in which a user's active script tells others about the user's mail.
+// A name that the store lacks has none.
+type GetForwardings struct {
+	User string `json:"-"`
 }
 
-func (o ChangeScripts) do(ctx context.Context, s *Service) (None, error) {
-	refuse := func(format string, args ...any) (None, error) {
-		return None{}, &mailbox.Error{Kind: mailbox.Cannot, Op: "sieve", Text: fmt.Sprintf(format, args...)}
+func (o GetForwardings) do(ctx context.Context, s *Service) (filters.Forwardings, error) {
+	u, err := s.user(ctx, o.User)
+	if mailbox.KindOf(err) == mailbox.NonExistent {
+		return filters.Forwardings{}, nil
 	}
-	u, err := s.userByName(ctx, o.User)
 	if err != nil {
-		return None{}, err
+		return filters.Forwardings{}, err
 	}
-	set, err := filters.Load(ctx, s.Store, u.Account)
+	scripts, err := filters.Read(ctx, s.Store, u.Account)
+	return scripts.Forwardings(), err
+}
+
+// Simulate reports what Deliver would do with the same arguments. It changes and sends nothing.
+func (s *Service) Simulate(ctx context.Context, to, from string, r io.Reader) (report filters.Report, err error) {
+	if s.server == nil {
+		return s.Delivery.Simulate(ctx, to, from, r)
+	}
+	query := url.Values{"to": {to}, "from": {from}}
+	resp, err := s.server.do(ctx, "POST", "/v1/sieve/test?"+query.Encode(), "message/rfc822", r)
 	if err != nil {
-		return None{}, err
+		return report, err
 	}
-	var changes []mailbox.Annotation
-	for name, text := range o.Put {
-		if !filters.ValidName(name) {
-			return refuse("%q is no name for a script", name)
-		}
-		if err := filters.Check(text, s.SieveSends); err != nil && !o.Import {
-			return refuse("%s: %v", name, err)
-		}
-		set.Scripts[name], changes = text, append(changes, filters.Put(name, append([]byte{}, text...)))
+	defer resp.Body.Close()
+	err = json.NewDecoder(resp.Body).Decode(&report)
+	return report, err
+}
+
+func serveSimulate(s *Service, _ *handler, w http.ResponseWriter, r *http.Request) {
+	query := r.URL.Query()
+	report, err := s.Simulate(r.Context(), query.Get("to"), query.Get("from"), r.Body)
+	if err != nil {
+		writeError(w, err)
+		return
 	}
-	if o.Activate != nil {
-		text, exists := set.Scripts[*o.Activate]
-		if !exists && *o.Activate != "" {
-			return refuse("there is no script %q", *o.Activate)
-		}
-		if err := filters.Check(text, s.SieveSends); err != nil {
-			return refuse("%s: %v", *o.Activate, err)
-		}
-		changes = append(changes, filters.Activate(*o.Activate))
-	}
-	if _, exists := set.Scripts[o.Delete]; o.Delete != "" && (!exists || o.Delete == set.Active) {
-		return refuse("%q is active, or no script", o.Delete)
-	} else if exists {
-		changes = append(changes, filters.Put(o.Delete, nil))
-	}
-	if o.Import {
-		changes = append(changes, filters.Imported())
-	}
-	return None{}, s.Store.Annotate(ctx, u.Account, changes)
+	w.Header().Set("Content-Type", "application/json")
+	json.NewEncoder(w).Encode(report) // fails only if the client has gone
 }

@@ -10,6 +10,7 @@ import (
 
 	"github.com/starling-mail/starling/internal/admin"
 	"github.com/starling-mail/starling/internal/auth"
+	"github.com/starling-mail/starling/internal/filters"
 	"github.com/starling-mail/starling/mailbox"
 )
 
@@ -23,6 +24,7 @@ type accountPage struct {
 	NoAdmin     string // see whyNoAdmin
 	Offers      []admin.Offer
 	Push        *deviceList
+	Forwardings filters.Forwardings
 
 	NoAppPasswords string // why the user cannot create any
 	SourceVisible  bool   // Starling sees a new password in the user's login source
@@ -48,6 +50,9 @@ func (v *request) account() error {
 		return err
 	}
 	if page.Push, err = v.devices(); err != nil {
+		return err
+	}
+	if page.Forwardings, err = v.do(admin.GetForwardings{User: v.user.Name}); err != nil {
 		return err
 	}
 	return v.show("account", "My account", page)
@@ -102,7 +107,7 @@ func (v *request) setPassword(user, password string) (note string, err error) {
 		note = " These app passwords have ended: “" + strings.Join(names, "”, “") + "”."
 	}
 	if err == nil {
-		note += v.passwordNote(user)
+		note += v.passwordNote(user) + v.forwardingNote(user)
 	}
 	return note, err
 }
@@ -158,7 +163,7 @@ func (v *request) addAppPassword() error {
 }
 
 func (v *request) revokeAppPassword(user string) (string, error) {
-	const done = "The app password is revoked."
+	done := "The app password is revoked." + v.forwardingNote(user)
 	return done, doneIfGone(v.change(admin.RevokeAppPassword{User: user, Name: v.field("name")}), done)
 }
 

@@ -47,7 +47,7 @@ func (v *request) disableUser() (string, error) {
 // lockNote returns sentences on the access that a locked or disabled user keeps, or "".
 func (v *request) lockNote(user string) string {
 	route, _ := v.do(admin.GetLoginRoute{User: user}) // it fails only for an invalid name
-	return sentences(user, append([]string{route.BackendNote(user)}, route.OtherAccessNotes(user)...))
+	return sentences(user, append([]string{route.BackendNote(user)}, route.OtherAccessNotes(user)...)) + v.forwardingNote(user)
 }
 
 // remainingAccessNote returns sentences on the access that ending a user's connections leaves, or "".

@@ -108,6 +108,7 @@ var functions = template.FuncMap{
 	"reason":      admin.ExplainLoginRefusal,
 	"details":     problemPage,
 	"manual":      manualPage,
+	"shell":       display.ShellWord,
 	"change":      changeName,
 	"allowed":     allowedProtocols,
 	"seconds":     func(n float64) string { return ago(time.Duration(n * float64(time.Second))) },

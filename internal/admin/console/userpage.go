@@ -10,6 +10,7 @@ import (
 	"golang.org/x/sync/errgroup"
 
 	"github.com/starling-mail/starling/internal/admin"
+	"github.com/starling-mail/starling/internal/filters"
 	"github.com/starling-mail/starling/internal/mailstore"
 	"github.com/starling-mail/starling/mailbox"
 )
@@ -21,11 +22,12 @@ type userPage struct {
 	Problems    []string // sentences
 
 	// Local says that the store has the user. Only then the remaining fields are set.
-	Local     bool
-	User      mailbox.User
-	Self      bool
-	Quota     userQuota
-	Mailboxes []mailstore.Info
+	Local       bool
+	User        mailbox.User
+	Self        bool
+	Quota       userQuota
+	Mailboxes   []mailstore.Info
+	Forwardings filters.Forwardings
 }
 
 // Since returns the age of a time in the report.
@@ -115,6 +117,10 @@ func (v *request) addLocalUser(page *userPage, name string) error {
 	page.User = u
 	page.Self = u.Account == v.user.Account
 	page.Quota, err = v.quotaOf(u.Name)
+	if err != nil {
+		return err
+	}
+	page.Forwardings, err = v.do(admin.GetForwardings{User: u.Name})
 	if err != nil {
 		return err
 	}

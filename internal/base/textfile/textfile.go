@@ -20,6 +20,17 @@ func Decode(b []byte) string {
 	return strings.NewReplacer("\r\n", "\n", "\r", "\n").Replace(string(b))
 }
 
+// Repair is Decode for text whose bytes matter. It keeps them all, unless the text has a byte-order
+// mark, or only CR as the end of its lines.
+func Repair(b []byte) string {
+	text := string(b)
+	hasMark := strings.HasPrefix(text, "\ufeff") || strings.HasPrefix(text, "\xff\xfe") || strings.HasPrefix(text, "\xfe\xff")
+	if hasMark || !strings.Contains(text, "\n") {
+		return Decode(b)
+	}
+	return text
+}
+
 // maxSize is the size of the largest file that Read accepts, in bytes.
 const maxSize = 64 << 20
 

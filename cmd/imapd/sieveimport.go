@@ -1,0 +1,215 @@
+package main
+
+import (
+	"errors"
+	"fmt"
+	"io/fs"
+	"os"
+	"path/filepath"
+
+	"github.com/spf13/cobra"
+
+	"github.com/starling-mail/starling/internal/admin"
+	"github.com/starling-mail/starling/internal/base/atomicfile"
+	"github.com/starling-mail/starling/internal/base/display"
+	"github.com/starling-mail/starling/internal/config"
+	"github.com/starling-mail/starling/internal/filters"
+	"github.com/starling-mail/starling/internal/filters/scriptdir"
+	"github.com/starling-mail/starling/internal/node"
+	"github.com/starling-mail/starling/mailbox"
+)
+
+func (a *app) sieveImport() *cobra.Command {
+	i := scriptImport{app: a}
+	cmd := &cobra.Command{
+		Use:   "import DIR",
+		Short: "Copy Dovecot's scripts into the store",
+		Long: `Copy Dovecot's scripts into the store. Those of alice@example.org are the files
+DIR/example.org/alice/sieve/NAME.sieve, and the link DIR/example.org/alice/.dovecot.sieve leads to
+the active one. No node needs to run, and nothing in DIR is changed.
+
+A directory that has not changed since its import is skipped, so a second run undoes no edit. Names
+without a user are listed and skipped.
+
+A user's scripts are not imported if the active one is faulty, if they exceed store.annotation_size,
+if one sends mail and sieve.smtp is not set, or if the user has other scripts in the store. Nor
+are those in the directory of an alias. The command then goes on with the others, and exits with 3.
+
+If the link sieve-scripts in the data directory leads to DIR, a successful import removes it.`,
+		Example: `  imapd sieve import /var/lib/starling-sieve --dry-run
+  imapd sieve import /var/lib/starling-sieve`,
+		Args: cobra.ExactArgs(1),
+		RunE: func(_ *cobra.Command, args []string) error { return i.run(args[0]) },
+	}
+	cmd.Flags().BoolVar(&i.dryRun, "dry-run", false, "only compile the active scripts; this needs neither configuration nor store")
+	cmd.Flags().BoolVar(&i.replace, "replace", false, "delete the scripts that a user has in the store, if the user's directory is new or changed")
+	cmd.MarkFlagsMutuallyExclusive("dry-run", "replace")
+	return cmd
+}
+
+// A scriptImport is one run of "imapd sieve import".
+type scriptImport struct {
+	app             *app
+	dryRun, replace bool
+	dir             *scriptdir.Dir
+
+	// These count homes with scripts.
+	accepted, unchanged, unowned, failed int
+}
+
+func (i *scriptImport) run(path string) (err error) {
+	i.dir, err = scriptdir.Open(path)
+	if err != nil {
+		return err
+	}
+	defer i.dir.Close()
+	homes, err := i.dir.Homes()
+	if err != nil {
+		return err
+	}
+	if i.dryRun {
+		return i.check(homes)
+	}
+	c, err := i.app.configWithStore()
+	if err != nil {
+		return err
+	}
+	for _, home := range homes {
+		if err := i.importHome(home); err != nil {
+			return fmt.Errorf("%s: %w", display.Printable(home.Name), err)
+		}
+	}
+	const summary = "imported: %s; unchanged: %d; without a user: %d; failed: %d\n"
+	err = i.app.printf(summary, display.Count(i.accepted, "user"), i.unchanged, i.unowned, i.failed)
+	if err := errors.Join(err, i.failure()); err != nil {
+		return err
+	}
+	return i.finish(c, path)
+}
+
+// check compiles the active scripts.
+func (i *scriptImport) check(homes []scriptdir.Home) error {
+	for _, home := range homes {
+		scripts, err := i.dir.Read(home)
+		if err == nil && (home.IsLink || len(scripts.Texts) == 0) { // a link's target is checked by itself
+			continue
+		}
+		if err == nil {
+			err = filters.Import{Texts: scripts.Texts, Active: scripts.Active}.Check(true)
+		}
+		if err != nil {
+			i.fail(home, err)
+			continue
+		}
+		i.accepted++
+		i.warnOfSkipped(scripts)
+	}
+	err := i.app.printf("without faults: %s; with faults: %d\n", display.Count(i.accepted, "user"), i.failed)
+	return errors.Join(err, i.failure())
+}
+
+// importHome reports the faults of a home itself. It returns an error only if the store fails.
+func (i *scriptImport) importHome(home scriptdir.Home) error {
+	owner, err := i.app.do(admin.FindOwner{Name: home.Name})
+	if err != nil {
+		return err
+	}
+	scripts, readErr := i.dir.Read(home)
+	isEmpty := readErr == nil && len(scripts.Texts) == 0
+	isUser := owner.User != "" && !owner.IsAlias
+	switch {
+	case !isUser && (isEmpty || home.IsLink): // an alias needs no link: its user's script filters its mail
+	case owner.User == "":
+		i.unowned++
+		i.report(home, "skipped, because no user has this name")
+	case owner.IsAlias:
+		const format = "this is an alias, and the script of %s now filters its mail: add its rules there, and move %s away"
+		i.fail(home, fmt.Errorf(format, owner.User, home.Path))
+	case readErr != nil:
+		i.fail(home, readErr)
+	default:
+		return i.store(home, owner.User, scripts)
+	}
+	return nil
+}
+
+func (i *scriptImport) store(home scriptdir.Home, user string, scripts scriptdir.Scripts) error {
+	for name := range scripts.Texts {
+		if err := filters.CheckName(name); err != nil { // JSON would repair it
+			i.fail(home, err)
+			return nil
+		}
+	}
+	i.warnOfSkipped(scripts)
+	set := admin.NewScriptSet(scripts.Texts, scripts.Active)
+	changed, err := i.app.do(admin.ImportScripts{User: user, Scripts: set, Digest: scripts.Digest(), Replace: i.replace})
+	switch kind := mailbox.KindOf(err); {
+	case kind == mailbox.AlreadyExists:
+		i.fail(home, fmt.Errorf("%w: --replace deletes them, or move %s away to keep them", err, home.Path))
+	case kind == mailbox.Cannot || kind == mailbox.TooBig || kind == mailbox.Limit:
+		i.fail(home, err)
+	case err != nil:
+		return err
+	case changed:
+		i.accepted++
+	case len(scripts.Texts) > 0:
+		i.unchanged++
+	}
+	return nil
+}
+
+func (i *scriptImport) warnOfSkipped(scripts scriptdir.Scripts) {
+	for _, path := range scripts.Skipped {
+		i.app.warn(display.Printable(path) + " is skipped, because it is not a regular file")
+	}
+}
+
+func (i *scriptImport) report(home scriptdir.Home, text string) {
+	fmt.Fprintln(i.app.stdout, display.Printable(home.Name+": "+text))
+}
+
+func (i *scriptImport) fail(home scriptdir.Home, err error) {
+	i.failed++
+	i.report(home, err.Error())
+}
+
+// failure returns an error if a home has failed.
+func (i *scriptImport) failure() error {
+	if i.failed == 0 {
+		return nil
+	}
+	const format = "the scripts of %s cannot be imported: correct them, or move their directories away, and repeat the command"
+	return &exitError{exitFaults, fmt.Errorf(format, display.Count(i.failed, "name"))}
+}
+
+// finish removes the link that keeps the node from starting, if it leads to the imported directory.
+func (i *scriptImport) finish(c *config.Config, path string) error {
+	if _, err := os.Stat(filepath.Join(path, "spam.sieve")); err == nil && c.Sieve.Before == "" {
+		i.app.warn("the rules in spam.sieve no longer run: copy that file, and name the copy in sieve.before")
+	}
+	link := filepath.Join(c.Server.DataDir, node.ScriptsLink)
+	target, err := os.Readlink(link)
+	if errors.Is(err, fs.ErrNotExist) {
+		return nil
+	}
+	if err != nil {
+		return err
+	}
+	if !isSameFile(link, path) {
+		i.app.warn(fmt.Sprintf("the node does not start yet, because %s leads to another directory: %s", link, target))
+		return nil
+	}
+	if err := os.Remove(link); err != nil {
+		return err
+	}
+	if err := atomicfile.SyncFolder(c.Server.DataDir); err != nil {
+		return err
+	}
+	return i.app.printf("removed the link %s\n", link)
+}
+
+func isSameFile(a, b string) bool {
+	first, firstErr := os.Stat(a)
+	second, secondErr := os.Stat(b)
+	return firstErr == nil && secondErr == nil && os.SameFile(first, second)
+}

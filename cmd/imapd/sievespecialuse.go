@@ -1,3 +1,0 @@
-package main
-
-func (trialHost) HasSpecialUse(string, string) (bool, error) { return true, nil }
