@@ -8,6 +8,7 @@ import (
 	"io"
 	"os/exec"
 	"path/filepath"
+	"slices"
 	"strings"
 	"time"
 
@@ -29,8 +30,18 @@ type migrateFlags struct {
 	parallel     int
 }
 
-// notMigrated names the data that stays at the source.
-var notMigrated = []string{"POP3 UIDLs", "Sieve scripts", "rights", "quota", "annotations", "special uses", "push devices"}
+// notMigrated names the data that stays at the source of at least one user.
+func notMigrated(results []migration.Result) []string {
+	list := []string{"POP3 UIDLs"}
+	copies := func(r migration.Result) bool { return r.CopiesScripts }
+	leaves := func(r migration.Result) bool {
+		return !r.CopiesScripts && (r.Outcome == migration.Migrated || r.Outcome == migration.Planned)
+	}
+	if !slices.ContainsFunc(results, copies) || slices.ContainsFunc(results, leaves) {
+		list = append(list, "Sieve scripts")
+	}
+	return append(list, "rights", "quota", "annotations", "special uses", "push devices")
+}
 
 func (a *app) migrateCommand() *cobra.Command {
 	f := new(migrateFlags)
@@ -282,7 +293,7 @@ func (m migrationReport) printSummary(results []migration.Result, count map[stri
 		return printJSON(m.stdout, struct {
 			Users       []migration.Result `json:"users"`
 			NotMigrated []string           `json:"not_migrated"`
-		}{results, notMigrated})
+		}{results, notMigrated(results)})
 	}
 	var parts []string
 	for _, outcome := range []string{migration.Migrated, migration.Planned, migration.Unchanged, migration.Failed} {
@@ -292,7 +303,7 @@ func (m migrationReport) printSummary(results []migration.Result, count map[stri
 	}
 	text := display.Count(len(results), "user") + ": " + strings.Join(parts, ", ") + "\n"
 	if count[migration.Migrated]+count[migration.Planned] > 0 {
-		text += "Starling neither copies nor compares: " + strings.Join(notMigrated, ", ") + ".\n"
+		text += "Starling neither copies nor compares: " + strings.Join(notMigrated(results), ", ") + ".\n"
 	}
 	if count[migration.Migrated] > 0 {
 		text += `Once the configuration or the lookup has the new routes, "imapd upstream move --back" can drop the records.` + "\n"

@@ -30,12 +30,11 @@ func TestUnreachableManageSieve(t *testing.T) {
 // TestScriptWithUncheckedTarget: the result names the script, whose filters may end with the switch.
 func TestScriptWithUncheckedTarget(t *testing.T) {
 	r := newBareRun(t)
-	r.Config = new(config.Config)
-	r.Config.Proxy.ManageSieve = "127.0.0.1:1"
-	r.plan.Target = placement.Side{} // the built-in store, without a master user
+	r.Config = &config.Config{Upstreams: []config.Upstream{{Name: "new", Address: "127.0.0.1:1", TLS: "none", ManageSieve: "127.0.0.1:1"}}}
+	r.plan.Target = placement.Side{Upstream: "new", Address: "127.0.0.1:1"}
 	r.script = "vacation"
 	r.checkScript(t.Context())
-	for _, want := range []string{`"vacation"`, "the target cannot be checked", "--master-user"} {
+	for _, want := range []string{`"vacation"`, "the target cannot be checked"} {
 		if !strings.Contains(r.result.Sieve, want) {
 			t.Errorf("got %q, want %q in it", r.result.Sieve, want)
 		}

@@ -44,7 +44,11 @@ store.readers = 2 # each one parses the schema
 mailboxes.default = []
 tls.certificates = []
 imap.plaintext_auth = "always"
-listen = [{ address = "127.0.0.1:0", protocol = "imap" }, { address = "127.0.0.1:0", protocol = "lmtp" }]
+listen = [
+	{ address = "127.0.0.1:0", protocol = "imap" },
+	{ address = "127.0.0.1:0", protocol = "lmtp" },
+	{ address = "127.0.0.1:0", protocol = "managesieve" },
+]
 `
 
 // A site is a node in this process, with the embedded store.

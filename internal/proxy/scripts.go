@@ -14,32 +14,35 @@ import (
 	"github.com/starling-mail/starling/internal/proxy/placement"
 )
 
-// ActiveScript returns the name of the active Sieve script on one side of a migration. It returns ""
-// if there is none, or if ManageSieve is not configured there.
-func ActiveScript(ctx context.Context, c *config.Config, side placement.Side, login imapclient.Auth, timeout time.Duration) (string, error) {
+// ErrNoManageSieve means that a backend has no managesieve in the configuration.
+var ErrNoManageSieve = errors.New("the backend has no managesieve")
+
+// ReadScripts calls passthrough.ReadScripts for a side of a migration that is on a backend.
+func ReadScripts(
+	ctx context.Context,
+	c *config.Config,
+	side placement.Side,
+	login imapclient.Auth,
+	maxSize int64,
+	timeout time.Duration,
+) (passthrough.Scripts, error) {
 	p := New(Options{Config: func() *config.Config { return c }})
 	t, err := p.sieveTarget(side)
-	if errors.Is(err, errNoService) {
-		return "", nil
-	}
 	if err != nil {
-		return "", err
+		return passthrough.Scripts{}, err
 	}
 	var expressible bool
 	t.Mechanism, t.Initial, expressible = login.SASL()
 	if !expressible {
-		return "", auth.ErrCredentials
+		return passthrough.Scripts{}, auth.ErrCredentials
 	}
-	return passthrough.ActiveScript(ctx, t, timeout)
+	return passthrough.ReadScripts(ctx, t, maxSize, timeout)
 }
 
 func (p *Proxy) sieveTarget(side placement.Side) (*passthrough.Target, error) {
-	if side.IsLocal() {
-		return p.localTarget(auth.ProtocolSieve)
-	}
 	u := upstreamNamed(p.o.Config(), side.Upstream)
 	if u == nil || u.Service(config.ProtocolManageSieve) == "" {
-		return nil, errNoService
+		return nil, ErrNoManageSieve
 	}
 	service, err := serviceOf(u, auth.ProtocolSieve)
 	if err != nil {

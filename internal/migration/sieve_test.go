@@ -1,0 +1,85 @@
+package migration
+
+import (
+	"maps"
+	"strings"
+	"testing"
+
+	"github.com/starling-mail/starling/internal/admin"
+	"github.com/starling-mail/starling/internal/proxy/placement"
+)
+
+// giveScripts stores scripts, whether or not they run.
+func (s *site) giveScripts(user string, texts map[string]string, active string) {
+	s.t.Helper()
+	_, err := s.Admin().Do(s.t.Context(), admin.AdoptScripts{User: user, Scripts: admin.NewScriptSet(texts, active)})
+	must(s.t, err)
+}
+
+func (s *site) wantScripts(user string, texts map[string]string, active string) {
+	s.t.Helper()
+	got, err := s.Admin().Do(s.t.Context(), admin.GetScripts{User: user})
+	if err != nil || got.Active != active || !maps.Equal(got.Strings(), texts) {
+		s.t.Errorf("%s has %q, %v; want %q, of which %q is active", user, got, err, texts, active)
+	}
+}
+
+func wantSieveWarnings(t *testing.T, r Result, want ...string) {
+	t.Helper()
+	for _, text := range want {
+		if !strings.Contains(r.Sieve, text) {
+			t.Errorf("the warnings lack %q: %q", text, r.Sieve)
+		}
+	}
+	if len(want) == 0 && r.Sieve != "" {
+		t.Errorf("a needless warning: %s", r.Sieve)
+	}
+}
+
+func newSieveLab(t *testing.T) *lab {
+	l := newLab(t)
+	l.manageSieve = true
+	l.restart()
+	return l
+}
+
+// TestScriptsAreCopiedAtTheSwitch: neither a dry run nor a failed run leaves scripts that could become outdated.
+func TestScriptsAreCopiedAtTheSwitch(t *testing.T) {
+	l := newSieveLab(t)
+	texts := map[string]string{"Büro": "require \"fileinto\";\r\nfileinto \"inbox\";", "old": "if {"}
+	l.places["old"].giveScripts(ada, texts, "Büro")
+
+	dry := l.migrator(placement.LocalName)
+	dry.DryRun = true
+	wantSieveWarnings(t, dry.Migrate(t.Context(), ada))
+	l.wantFailure(l.interrupt(ada, placement.LocalName), "pause")
+	l.front.wantScripts(ada, nil, "")
+
+	r := l.mustMigrate(ada, placement.LocalName)
+	wantSieveWarnings(t, r)
+	l.front.wantScripts(ada, texts, "Büro")
+	if !r.CopiesScripts {
+		t.Error("the result says that scripts are not copied")
+	}
+
+	wantSieveWarnings(t, l.mustMigrate(ada, "new"), `"Büro" is active at the source, but not at the target`)
+}
+
+func TestScriptsThatWorkDifferently(t *testing.T) {
+	l := newSieveLab(t)
+	const forward = `require ["fileinto", "mailbox"]; fileinto "Bills"; fileinto :create "New"; redirect "ada@example.com";`
+	l.places["old"].giveScripts(ada, map[string]string{"main": forward}, "main")
+	dry := l.migrator(placement.LocalName)
+	dry.DryRun = true
+	wantSieveWarnings(t, dry.Migrate(t.Context(), ada), "would not work here", "sieve.smtp")
+	r := l.mustMigrate(ada, placement.LocalName)
+	wantSieveWarnings(t, r, "does not work here", "sieve.smtp", `"Bills"`)
+	if strings.Contains(r.Sieve, `"New"`) {
+		t.Errorf("a warning about a mailbox that the script creates: %s", r.Sieve)
+	}
+
+	l.places["old"].giveScripts(bob, map[string]string{"main": "discard;", "more": "stop;"}, "main")
+	l.front.giveScripts(bob, map[string]string{"main": "keep;"}, "")
+	wantSieveWarnings(t, l.mustMigrate(bob, placement.LocalName), `others with their names: "main"`, "none is in the store")
+	l.front.wantScripts(bob, map[string]string{"main": "keep;", "more": "stop;"}, "")
+}
