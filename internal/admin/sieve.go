@@ -6,7 +6,9 @@ import (
 	"io"
 	"net/http"
 	"net/url"
+	"slices"
 
+	"github.com/starling-mail/starling/internal/auth"
 	"github.com/starling-mail/starling/internal/filters"
 	"github.com/starling-mail/starling/mailbox"
 )
@@ -117,6 +119,9 @@ func (o GetForwardings) do(ctx context.Context, s *Service) (filters.Forwardings
 // Simulate reports what Deliver would do with the same arguments. It changes and sends nothing.
 func (s *Service) Simulate(ctx context.Context, to, from string, r io.Reader) (report filters.Report, err error) {
 	if s.server == nil {
+		if s.onlyBackendsServe(to) { // a failed search for their server would count as deferred mail
+			return report, &mailbox.Error{Kind: mailbox.Cannot, Op: "test", Text: "a backend keeps and filters the mail of " + to}
+		}
 		return s.Delivery.Simulate(ctx, to, from, r)
 	}
 	query := url.Values{"to": {to}, "from": {from}}
@@ -127,6 +132,15 @@ func (s *Service) Simulate(ctx context.Context, to, from string, r io.Reader) (r
 	defer resp.Body.Close()
 	err = json.NewDecoder(resp.Body).Decode(&report)
 	return report, err
+}
+
+// onlyBackendsServe reports whether each name that an address can mean is routed to a backend.
+func (s *Service) onlyBackendsServe(address string) bool {
+	candidates, err := s.Names.Recipients(address)
+	if err != nil || s.LoginRoute == nil {
+		return false
+	}
+	return !slices.ContainsFunc(candidates, func(c auth.Recipient) bool { return s.LoginRoute(c.Name).Upstream == "" })
 }
 
 func serveSimulate(s *Service, _ *handler, w http.ResponseWriter, r *http.Request) {
