@@ -9,6 +9,7 @@ import (
 
 	"github.com/spf13/cobra"
 
+	"github.com/starling-mail/starling/internal/filters"
 	"github.com/starling-mail/starling/mailbox"
 )
 
@@ -18,6 +19,7 @@ const (
 	exNoUser     = 67
 	exDataErr    = 65
 	exCantCreate = 73
+	exNoPerm     = 77
 )
 
 func (a *app) deliverCommand() *cobra.Command {
@@ -31,9 +33,12 @@ a mailbox as its detail: alice+lists@example.org.
 A first line of the form "From SENDER DATE", which some MTAs add, is dropped. For
 a user of a backend, the node must be running.
 
+Sieve filters apply. Without --from, a redirect also keeps the mail, and no
+vacation reply is sent.
+
 Exit codes, as MTAs expect them: 0 delivered; 65 message too large; 67 no such
 user; 73 over quota, if the configuration makes this a permanent failure;
-75 try again later; 2 wrong usage.`,
+75 try again later; 77 rejected by a filter; 2 wrong usage.`,
 		Example: `  printf 'Subject: Hello\n\nIt works.\n' | imapd deliver alice@example.org
   imapd deliver alice+lists@example.org --from list@example.com < message.eml`,
 		Args: cobra.ExactArgs(1),
@@ -92,6 +97,9 @@ func readMessage(input io.Reader) (io.Reader, error) {
 // deliverCode returns the exit code for an error. If a later attempt may succeed, the code means a
 // temporary failure, so that the MTA tries again.
 func deliverCode(err error, overQuotaPermanent bool) int {
+	if errors.Is(err, filters.ErrRejected) {
+		return exNoPerm
+	}
 	switch mailbox.KindOf(err) {
 	case mailbox.NonExistent, mailbox.Cannot:
 		return exNoUser

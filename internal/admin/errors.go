@@ -5,6 +5,7 @@ import (
 	"errors"
 	"net/http"
 
+	"github.com/starling-mail/starling/internal/filters"
 	"github.com/starling-mail/starling/mailbox"
 )
 
@@ -12,6 +13,8 @@ import (
 type errorBody struct {
 	Kind mailbox.Kind `json:"kind"`
 	Text string       `json:"text"`
+	// Rejected means that the error matches filters.ErrRejected.
+	Rejected bool `json:"rejected,omitempty"`
 }
 
 // A remoteError is an error of a Service that a Client has received. The text is complete: it needs
@@ -30,7 +33,7 @@ func bodyOf(err error) *errorBody {
 	if err == nil {
 		return nil
 	}
-	return &errorBody{Kind: mailbox.KindOf(err), Text: err.Error()}
+	return &errorBody{Kind: mailbox.KindOf(err), Text: err.Error(), Rejected: errors.Is(err, filters.ErrRejected)}
 }
 
 // err returns the error that e describes, with its kind. It returns nil if e is nil.
@@ -41,7 +44,11 @@ func (e *errorBody) err() error {
 	if e.Kind > mailbox.Unknown {
 		e.Kind = mailbox.Other // a newer server may have further kinds
 	}
-	return &remoteError{e.Text, mailbox.Error{Kind: e.Kind, Op: "control"}}
+	remote := &remoteError{e.Text, mailbox.Error{Kind: e.Kind, Op: "control"}}
+	if e.Rejected {
+		remote.kind.Err = filters.ErrRejected
+	}
+	return remote
 }
 
 // statusOf chooses the HTTP status for an error. The status is for people who use curl: a Client

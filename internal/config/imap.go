@@ -163,14 +163,6 @@ type LMTP struct {
 	OverQuota string `toml:"over_quota" default:"temporary" oneof:"temporary permanent"`
 }
 
-// Sieve has the settings of the filters.
-type Sieve struct {
-	// The MTA that takes redirects and vacation replies, as `host:port`. Without it, scripts send no mail.
-	SMTP string `toml:"smtp"`
-	// A script that runs before the user's own. If it files or discards a mail, the user's does not run.
-	Before string `toml:"before" path:"yes"`
-}
-
 // SASL has the limits of listeners with the protocol sasl, on which mail servers verify the logins
 // of their users (docs/guides/postfix.md).
 type SASL struct {

@@ -1,6 +1,7 @@
 package filters
 
 import (
+	"errors"
 	"fmt"
 
 	"github.com/starling-mail/starling/mailbox"
@@ -48,3 +49,6 @@ func (e *Error) Unwrap() error {
 	}
 	return &mailbox.Error{Kind: kind, Text: e.Text}
 }
+
+// ErrRejected is in the error of a delivery whose filter has rejected the mail.
+var ErrRejected = errors.New("rejected by a filter")

@@ -1,20 +1,15 @@
 package filters
 
 import (
-	"context"
 	"errors"
 	"maps"
 	"os"
 	"slices"
-	"strconv"
 	"strings"
-	"time"
 	"unicode"
 	"unicode/utf8"
 
-	"github.com/starling-mail/starling/internal/mailstore"
 	"github.com/starling-mail/starling/internal/sieve"
-	"github.com/starling-mail/starling/mailbox"
 )
 
 // MaxScript is the size of the largest script.
@@ -100,36 +95,4 @@ func (s Set) Run(site *sieve.Script, failed func(error), m sieve.Mail) (sieve.Re
 		own.Vacation = r.Vacation
 	}
 	return own, err
-}
-
-const seenKind = "sieve-seen"
-
-var errUnchanged = errors.New("unchanged")
-
-func current(value []byte) bool {
-	until, _ := strconv.ParseInt(string(value), 10, 64)
-	return until > time.Now().UnixMilli()
-}
-
-// Seen reports whether an account has an unexpired record. Entries have no method that reads one key.
-func Seen(ctx context.Context, s mailstore.Entries, account mailbox.AccountID, key string) (seen bool, _ error) {
-	err := s.ChangeEntry(ctx, seenKind, account, key, func(old []byte) ([]byte, []mailbox.Event, error) {
-		seen = current(old)
-		return nil, nil, errUnchanged
-	})
-	if errors.Is(err, errUnchanged) {
-		err = nil
-	}
-	return seen, err
-}
-
-// Record writes a record, and reports whether there was none. An existing one is extended only if renew is set.
-func Record(ctx context.Context, s mailstore.Entries, account mailbox.AccountID, seen sieve.Seen, renew bool) (isNew bool, _ error) {
-	err := s.ChangeEntry(ctx, seenKind, account, seen.Key, func(old []byte) ([]byte, []mailbox.Event, error) {
-		if isNew = !current(old); !isNew && !renew {
-			return old, nil, nil
-		}
-		return strconv.AppendInt(nil, time.Now().Add(seen.For).UnixMilli(), 10), nil, nil
-	})
-	return isNew, err
 }

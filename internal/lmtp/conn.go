@@ -41,6 +41,7 @@ type conn struct {
 	srv   *Server
 	ctx   context.Context // ends with Close
 	abort context.CancelFunc
+	stop  context.Context // ends when the node begins to stop
 	slot  tracing.Slot
 	work  ending.Work
 
@@ -71,7 +72,7 @@ type conn struct {
 // open returns the conn for a client. Deliveries continue after the end of ctx, because the sender
 // still waits for the reply.
 func (s *Server) open(ctx context.Context, nc *frontend.Conn) *conn {
-	c := &conn{Conn: nc, srv: s, idle: true}
+	c := &conn{Conn: nc, srv: s, stop: ctx, idle: true}
 	c.ctx, c.abort = context.WithCancel(context.WithoutCancel(ctx))
 	c.in = bufio.NewReader(readerFunc(c.readSocket))
 	c.inviteMail()

@@ -13,15 +13,16 @@ import (
 	"github.com/emersion/go-imap/v2"
 
 	"github.com/starling-mail/starling/internal/auth"
+	"github.com/starling-mail/starling/internal/filters/mta"
 	"github.com/starling-mail/starling/internal/frontend/gate"
 	"github.com/starling-mail/starling/internal/mailstore"
-	"github.com/starling-mail/starling/internal/sieve"
 	"github.com/starling-mail/starling/mailbox"
 )
 
 // A recipient is a user who can receive mail.
 type recipient struct {
 	client   *conn     // that has named the recipient; nil for Deliver
+	isRemote bool      // the mail comes from an MTA, or is simulated so
 	address  string    // as the sender wrote it
 	original arguments // of RCPT
 	mailstore.Recipient
@@ -183,6 +184,17 @@ type mail struct {
 	several  bool            // the mail has several recipients
 	previous mailstore.Draft // the copy of the last recipient; nil: none
 
+	stop       context.Context // ends when the node begins to stop
+	unfiltered bool
+	simulated  bool // nothing may change
+
+	// These are set when a filter first needs them.
+	header         []byte
+	digest         string          // see redirectKey
+	mtaStop        context.Context // see mtaContext
+	releaseMTAStop func()
+	mtaTime        mta.Budget
+
 	// beforeDot is called before another server gets the end of the message. Its error aborts the mail. May be nil.
 	beforeDot func() error
 }
@@ -197,82 +209,21 @@ func (m *mail) forwarded() io.Reader {
 	return io.MultiReader(text, end)
 }
 
+// finish releases the resources of the deliveries to local recipients.
+func (m *mail) finish() {
+	m.replace(nil)
+	if m.mtaStop != nil {
+		m.releaseMTAStop()
+		m.mtaStop = nil
+	}
+}
+
 // replace discards the copy of the previous recipient, which has kept the common bytes in the store.
 func (m *mail) replace(next mailstore.Draft) {
 	if m.previous != nil {
 		m.previous.Discard()
 	}
 	m.previous = next
-}
-
-// deliver stores m in a mailbox of one recipient. After the last one, call m.replace(nil).
-func (s *Server) deliver(ctx context.Context, m *mail, to recipient) error {
-	header := m.trace.header(to.address)
-	result, err := s.filter(ctx, m, to, header)
-	if err != nil {
-		return &mailbox.Error{Kind: mailbox.Unavailable, Op: "filter", Err: err}
-	}
-	return s.carryOut(ctx, m, to, header, result)
-}
-
-// store appends the copies. After an error, nothing is stored.
-func (s *Server) store(ctx context.Context, m *mail, to recipient, header string, copies []sieve.Copy) error {
-	r := io.MultiReader(strings.NewReader(header), m.spool.Reader())
-	if m.several {
-		r = mailstore.RecipientCopy{Reader: r, Own: len(header), Previous: m.previous}
-	}
-	draft, err := s.o.Store.Receive(ctx, r, int64(len(header))+m.spool.Size())
-	if kind := mailbox.KindOf(err); kind == mailbox.NonExistent || kind == mailbox.Cannot {
-		// These kinds would refuse the address, of which Receive knows nothing.
-		return &mailbox.Error{Kind: mailbox.Unavailable, Op: "deliver", Err: err}
-	}
-	if err != nil {
-		return err
-	}
-	m.replace(draft)
-	filings, err := s.filings(ctx, to, copies)
-	if err != nil {
-		return err
-	}
-	err = s.file(ctx, m, to, draft, filings[0])
-	// A keyword that the mailbox cannot take, or another owner's quota, would fail each retry too.
-	kind, chosen := mailbox.KindOf(err), len(copies) > 1 || copies[0].Mailbox != "" || copies[0].Flags != nil
-	if chosen && (kind == mailbox.Limit || kind == mailbox.Cannot || kind == mailbox.OverQuota && filings[0].shared) {
-		s.o.Log.Info().Err(err).Str("user", to.User.Name).Str("mailbox", filings[0].box.Name).Msg("a filter's copy goes to INBOX")
-		var plain filing
-		if plain.box, err = s.inbox(ctx, to); err == nil {
-			err = s.file(ctx, m, to, draft, plain)
-		}
-	}
-	if err != nil {
-		return err
-	}
-	for _, f := range filings[1:] { // the mail is safe, and a retry would double it
-		if err := s.file(ctx, m, to, draft, f); err != nil {
-			s.o.Log.Warn().Err(err).Str("user", to.User.Name).Str("mailbox", f.box.Name).Msg("further copy not stored")
-		}
-	}
-	return nil
-}
-
-// file stores one copy.
-func (s *Server) file(ctx context.Context, m *mail, to recipient, draft mailstore.Draft, f filing) error {
-	box, incoming := f.box, []mailstore.Incoming{{Draft: draft, Flags: f.flags, Delivery: true}}
-	appended, err := s.o.Store.Append(ctx, box.ID, incoming)
-	if mailbox.KindOf(err) == mailbox.NonExistent && box.Name != mailbox.Inbox {
-		// The mailbox was deleted after target had found it: use INBOX instead.
-		box, err = s.inbox(ctx, to)
-		if err == nil {
-			appended, err = s.o.Store.Append(ctx, box.ID, incoming)
-		}
-	}
-	if err != nil {
-		return err
-	}
-	s.o.Log.Info().Str("id", m.trace.id).Str("user", to.User.Name).Str("mailbox", box.Name).
-		Str("uid", appended.Change.Added.String()).Int64("size", draft.Size()).Str("from", m.trace.from).
-		Str("message_id", m.sentAs.messageID).Str("queue_id", m.sentAs.queueID).Msg("mail delivered")
-	return nil
 }
 
 // target returns the mailbox for the recipient's mail. If the address has a detail, as in
@@ -282,7 +233,7 @@ func (s *Server) file(ctx context.Context, m *mail, to recipient, draft mailstor
 // refuse the mailbox, and senders by LMTP reach none for the user's own mail.
 func (s *Server) target(ctx context.Context, to recipient) (mailstore.Info, error) {
 	box, err := s.detailed(ctx, to)
-	if err == nil && to.client != nil && holdsOwnMail(box) {
+	if err == nil && to.isRemote && holdsOwnMail(box) {
 		return s.inbox(ctx, to)
 	}
 	if err == nil && box.Name != mailbox.Inbox && s.o.MayPost != nil && !s.o.MayPost(to.User, box.ID) {
@@ -337,19 +288,37 @@ func (s *Server) detailed(ctx context.Context, to recipient) (mailstore.Info, er
 // another server has got the whole message, Deliver waits for that server's reply, at most Options.Grace.
 //
 // The error is of kind NonExistent, NoPerm (the user is disabled), OverQuota, TooBig or Cannot (the
-// address is invalid), or is an error of the store.
-func (s *Server) Deliver(ctx context.Context, to, from string, r io.Reader) (err error) {
-	defer func() { s.answered(err) }()
+// address is invalid, or the error matches filters.ErrRejected), or is an error of the store.
+func (s *Server) Deliver(ctx context.Context, to, from string, r io.Reader) error {
+	return s.deliverFrom(ctx, to, from, r, false)
+}
+
+// DeliverNotice is Deliver for the node's own messages, which no filter may discard, answer or hold up.
+func (s *Server) DeliverNotice(ctx context.Context, to string, r io.Reader) error {
+	return s.deliverFrom(ctx, to, "", r, true)
+}
+
+// receiveMail reads a message that does not come by LMTP. The caller must close its spool.
+func (s *Server) receiveMail(ctx context.Context, from string, r io.Reader) (*mail, error) {
 	if hasControl(from) {
-		return &mailbox.Error{Kind: mailbox.Cannot, Op: "sender", Text: "address has a control character"}
+		return nil, &mailbox.Error{Kind: mailbox.Cannot, Op: "sender", Text: "address has a control character"}
 	}
-	m := &mail{trace: s.newTrace(from, "", nil)}
-	m.spool, err = s.spooler.receive(r) // before the route, so that a slow sender keeps no user on a server
+	trace := s.newTrace(from, "", nil)
+	spool, err := s.spooler.receive(r)
+	if err != nil {
+		return nil, err
+	}
+	return &mail{trace: trace, spool: spool, sentAs: readSentAs(spool.Head()), stop: ctx}, nil
+}
+
+func (s *Server) deliverFrom(ctx context.Context, to, from string, r io.Reader, unfiltered bool) (err error) {
+	defer func() { s.answered(err) }()
+	m, err := s.receiveMail(ctx, from, r) // before the route, so that a slow sender keeps no user on a server
 	if err != nil {
 		return err
 	}
 	defer m.spool.Close()
-	m.sentAs = readSentAs(m.spool.Head())
+	m.unfiltered = unfiltered
 	count := sync.OnceFunc(func() { s.took(m.spool.Size()) })
 	began := time.Now()
 	for {
@@ -371,8 +340,8 @@ func (s *Server) tryDelivery(ctx context.Context, to string, m *mail, found func
 	}
 	found()
 	if rcpt.route == nil {
-		defer m.replace(nil)
-		return s.deliver(ctx, m, rcpt)
+		defer m.finish()
+		return s.newDelivery(m, rcpt).run(ctx)
 	}
 	return s.forwardWithGrace(ctx, *m, rcpt)
 }

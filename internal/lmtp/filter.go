@@ -4,186 +4,221 @@ import (
 	"bytes"
 	"cmp"
 	"context"
+	"fmt"
 	"io"
-	"slices"
 	"strings"
 	"time"
 
 	"github.com/emersion/go-imap/v2"
+	"github.com/rs/zerolog"
 
 	"github.com/starling-mail/starling/internal/filters"
+	"github.com/starling-mail/starling/internal/filters/mta"
 	"github.com/starling-mail/starling/internal/mailstore"
-	"github.com/starling-mail/starling/internal/mailstore/sharing"
 	"github.com/starling-mail/starling/internal/sieve"
 	"github.com/starling-mail/starling/mailbox"
 )
 
-// maxFilteredHeader is the part of a header that scripts see.
-const maxFilteredHeader = 128 << 10
-
-var keepOnly = []sieve.Copy{{}}
-
-type scriptHost struct {
-	ctx     context.Context
-	srv     *Server
-	account mailbox.AccountID
-	scripts map[string]string
+// Filters are the options for Sieve. Only Shared may be missing.
+type Filters struct {
+	Runner     *filters.Runner
+	MTA        *mta.Client
+	Store      MailboxCreator
+	Separators string // between the user and the detail of an address
+	// Shared finds another owner's mailbox by the name that a user sees. The error is of kind NonExistent
+	// if there is none. Nil: users cannot share mailboxes.
+	Shared func(ctx context.Context, user, name string) (SharedMailbox, error)
 }
 
-func (h scriptHost) MailboxExists(name string) (bool, error) {
-	if name = mailbox.CanonicalName(name); mailbox.CheckName(name) != nil {
-		return false, nil
-	}
-	_, err := h.srv.o.Store.Lookup(h.ctx, h.account, name)
-	if mailbox.KindOf(err) == mailbox.NonExistent {
-		return false, nil
-	}
-	return err == nil, err
-}
-
-func (h scriptHost) Seen(key string) (bool, error) {
-	return filters.Seen(h.ctx, h.srv.o.Filters, h.account, key)
-}
-
-func (h scriptHost) Script(name string, global bool) (*sieve.Script, error) {
-	if text, ok := h.scripts[name]; ok && !global {
-		return sieve.Compile(text)
-	}
-	return nil, nil
-}
-
-// Sieve has the options for filters.
-type Sieve struct {
-	SMTP       string // the MTA for redirects and replies; empty: none
-	Before     string // the file with the site's rules; empty: none
-	Separators string
-	// Shared returns a mailbox of another owner, and the user's rights there. It may be nil.
-	Shared func(ctx context.Context, user, name string) (mailstore.Info, mailbox.Rights, error)
-}
-
-// head returns the header as scripts see it.
-func (m *mail) head() []byte {
-	header := m.spool.Head()
-	if end := bytes.Index(header, []byte("\r\n\r\n")); end >= 0 {
-		header = header[:end+2]
-	}
-	return header[:min(len(header), maxFilteredHeader)]
-}
-
-// filter returns the actions of the site's rules and of the recipient's script. A faulty script keeps the mail.
-func (s *Server) filter(ctx context.Context, m *mail, to recipient, ownHeader string) (sieve.Result, error) {
-	if s.o.Filters == nil {
-		return sieve.Result{Copies: keepOnly}, nil
-	}
-	site, err := filters.Site(s.o.Sieve.Before)
-	if err != nil {
-		return sieve.Result{}, err
-	}
-	set, err := filters.Load(ctx, s.o.Filters, to.User.Account)
-	if err != nil {
-		return sieve.Result{}, err
-	}
-	failed := func(err error) {
-		s.o.Log.Info().Err(err).Str("id", m.trace.id).Str("user", to.User.Name).Msg("filter failed")
-	}
-	return set.Run(site, failed, sieve.Mail{
-		Header: append([]byte(ownHeader), m.head()...),
-		Text:   io.NewSectionReader(m.spool, 0, m.spool.Size()), Size: m.spool.Size(),
-		From: m.trace.from, To: to.address, User: to.User.Name, Now: time.Now(), Delimiter: s.o.Sieve.Separators,
-		Host: scriptHost{ctx, s, to.User.Account, set.Scripts},
-	})
-}
-
-// A filing is a mailbox that gets a copy.
-type filing struct {
-	box    mailstore.Info
-	flags  mailbox.Flags
-	shared bool
-}
-
-// filings finds the mailboxes of copies. Each mailbox gets one, and that of keep stands in for missing ones.
-// The user's own mailboxes come first, because only the first copy decides the answer.
-func (s *Server) filings(ctx context.Context, to recipient, copies []sieve.Copy) (list []filing, err error) {
-	var others []filing
-	for _, c := range copies {
-		box, rights, err := s.mailboxOf(ctx, to, c)
-		shared := err == nil && isShared(c.Mailbox)
-		if mailbox.KindOf(err) == mailbox.NonExistent {
-			s.o.Log.Info().Str("user", to.User.Name).Str("mailbox", c.Mailbox).Msg("a filter names an unusable mailbox")
-			box, err = s.target(ctx, to)
-			rights = mailbox.AllRights
-		}
-		if err != nil {
-			return nil, err
-		}
-		var flags []imap.Flag
-		for _, f := range c.Flags {
-			need := map[string]mailbox.Rights{`\seen`: mailbox.RightSeen, `\deleted`: mailbox.RightDelete}[strings.ToLower(f)]
-			if rights&cmp.Or(need, mailbox.RightWrite) != 0 {
-				flags = append(flags, imap.Flag(f))
-			}
-		}
-		in := &list
-		if shared {
-			in = &others
-		}
-		*in = slices.DeleteFunc(*in, func(f filing) bool { return f.box.ID == box.ID })
-		*in = append(*in, filing{box, mailbox.NewFlags(flags...), shared})
-	}
-	return append(list, others...), nil
-}
-
-func isShared(name string) bool {
-	return strings.HasPrefix(name+"/", sharing.Shared) || strings.HasPrefix(name+"/", sharing.Others)
-}
-
-var errNoMailbox = &mailbox.Error{Kind: mailbox.NonExistent, Op: "filter"}
-
-func (s *Server) mailboxOf(ctx context.Context, to recipient, c sieve.Copy) (box mailstore.Info, rights mailbox.Rights, err error) {
-	name := mailbox.CanonicalName(c.Mailbox)
-	if c.Use != "" {
-		all, err := s.o.Store.List(ctx, to.User.Account)
-		if err != nil {
-			return box, 0, err
-		}
-		for _, b := range all {
-			if slices.ContainsFunc(b.SpecialUse, func(use imap.MailboxAttr) bool { return strings.EqualFold(string(use), c.Use) }) {
-				return b, mailbox.AllRights, nil
-			}
-		}
-	}
-	switch {
-	case c.Mailbox == "":
-		box, err = s.target(ctx, to)
-	case name == mailbox.Inbox:
-		box, err = s.inbox(ctx, to)
-	case mailbox.CheckName(name) != nil:
-		err = errNoMailbox
-	case isShared(name):
-		// A variable may have a sender's text, which must not lead to the user's rights elsewhere.
-		if s.o.Sieve.Shared == nil || !isShared(c.Written) {
-			return box, 0, errNoMailbox
-		}
-		box, rights, err = s.o.Sieve.Shared(ctx, to.User.Name, name)
-		if err == nil && rights&(mailbox.RightInsert|mailbox.RightPost) == 0 {
-			err = errNoMailbox
-		}
-		return box, rights, err
-	default:
-		box, err = s.o.Store.Lookup(ctx, to.User.Account, name)
-		if mailbox.KindOf(err) == mailbox.NonExistent && c.Create {
-			_, _ = s.o.Filters.Create(ctx, to.User.Account, name, nil) // another delivery may be faster
-			_ = s.o.Filters.Subscribe(ctx, to.User.Account, name, true)
-			box, err = s.o.Store.Lookup(ctx, to.User.Account, name)
-		}
-	}
-	return box, mailbox.AllRights, err
-}
-
-// A FilterStore has what filters need.
-type FilterStore interface {
-	filters.Reader
-	mailstore.Entries
+// A MailboxCreator has the methods of mailstore.Store that "fileinto :create" needs.
+type MailboxCreator interface {
 	Create(ctx context.Context, account mailbox.AccountID, name string, use []imap.MailboxAttr) (mailstore.Info, error)
 	Subscribe(ctx context.Context, account mailbox.AccountID, name string, on bool) error
+}
+
+// A SharedMailbox is a mailbox of another owner.
+type SharedMailbox struct {
+	mailstore.Info
+	Prefix string         // the part of the user's name for it that names the owner
+	Rights mailbox.Rights // of the user, as the store has them now
+}
+
+// maxHeader is the part of a header that filters see. It is generous, because spam filters add their fields last.
+const maxHeader = 1 << 20
+
+// A delivery is a mail on its way to one local recipient.
+type delivery struct {
+	srv       *Server
+	mail      *mail
+	to        recipient
+	ownHeader string // the fields that the delivery adds
+}
+
+func (s *Server) newDelivery(m *mail, to recipient) *delivery {
+	return &delivery{srv: s, mail: m, to: to, ownHeader: m.trace.header(to.address)}
+}
+
+// log begins a line about the delivery.
+func (d *delivery) log(level zerolog.Level) *zerolog.Event {
+	return d.srv.o.Log.WithLevel(level).Str("id", d.mail.trace.id).Str("user", d.to.User.Name).
+		Str("from", d.mail.trace.from).Str("message_id", d.mail.sentAs.messageID).Str("queue_id", d.mail.sentAs.queueID)
+}
+
+func (d *delivery) isFiltered() bool {
+	return d.srv.o.Filters != nil && !d.mail.unfiltered && d.srv.o.Filters.Runner.Applies(d.to.Recipient)
+}
+
+// run delivers the mail. After the last recipient, call mail.finish.
+func (d *delivery) run(ctx context.Context) error {
+	if !d.isFiltered() {
+		return d.store(ctx, keepOnly())
+	}
+	plan, err := d.plan(ctx)
+	if err != nil {
+		return err
+	}
+	for _, fault := range plan.Faults {
+		d.log(zerolog.InfoLevel).Err(fault).Msg("filter failed")
+	}
+	return d.carryOut(ctx, plan.Result)
+}
+
+// plan runs the filters.
+func (d *delivery) plan(ctx context.Context) (filters.Plan, error) {
+	m, o := d.mail, d.srv.o.Filters
+	err := m.readHeader()
+	if err != nil {
+		return filters.Plan{}, storeFailure(err)
+	}
+	plan, err := o.Runner.Run(ctx, d.to.Recipient, sieve.Mail{
+		Header:    append([]byte(d.ownHeader), m.header...),
+		Text:      m.spool,
+		Size:      m.spool.Size(),
+		From:      m.trace.from,
+		To:        d.to.address,
+		User:      d.to.User.Name,
+		Delimiter: o.Separators,
+		Hostname:  d.srv.o.Hostname,
+		Now:       time.Now(),
+	}, mailboxQueries{ctx, d})
+	if err != nil {
+		return filters.Plan{}, storeFailure(err)
+	}
+	// Without a sender, nobody would learn that a redirect of Deliver has bounced.
+	if len(plan.Redirects) > 0 && len(plan.Copies) == 0 && !d.to.isRemote && m.trace.from == "" {
+		plan.Copies = keepOnly()
+	}
+	return plan, nil
+}
+
+// storeFailure defers the mail, whatever the kind of err.
+func storeFailure(err error) error {
+	return &mailbox.Error{Kind: mailbox.Unavailable, Op: "filter", Err: err}
+}
+
+func keepOnly() []sieve.Copy { return []sieve.Copy{{}} }
+
+// readHeader sets m.header.
+func (m *mail) readHeader() error {
+	if m.header != nil {
+		return nil
+	}
+	start := m.spool.Head()
+	size := headerSize(start)
+	if size < 0 && m.spool.Size() > int64(len(start)) {
+		var err error
+		start, err = io.ReadAll(io.LimitReader(m.spool.Reader(), maxHeader))
+		if err != nil {
+			return err
+		}
+		size = headerSize(start)
+	}
+	if size < 0 {
+		size = len(start)
+	}
+	m.header = start[:size:size]
+	return nil
+}
+
+// headerSize returns the number of bytes before the blank line, or -1 if there is none.
+func headerSize(start []byte) int {
+	if bytes.HasPrefix(start, []byte("\r\n")) {
+		return 0
+	}
+	end := bytes.Index(start, []byte("\r\n\r\n"))
+	if end < 0 {
+		return -1
+	}
+	return end + len("\r\n")
+}
+
+// carryOut takes the steps in an order that lets the sender repeat a deferred mail: after an error, nothing
+// is stored, sent or recorded (docs/internals/design/sieve.md).
+func (d *delivery) carryOut(ctx context.Context, actions sieve.Result) error {
+	if actions.Rejection != nil {
+		return rejection(*actions.Rejection)
+	}
+	sends := len(actions.Redirects) > 0 || len(actions.Notifications) > 0 || actions.Vacation != nil
+	if sends && !d.to.isRemote {
+		var done func()
+		ctx, done = d.srv.finishAtStop(ctx)
+		defer done()
+	}
+
+	var err error
+	switch {
+	case len(actions.Redirects) > 0:
+		err = d.redirect(ctx, actions.Redirects, actions.Copies)
+	case len(actions.Copies) > 0:
+		err = d.store(ctx, actions.Copies)
+	default:
+		d.log(zerolog.InfoLevel).Msg("mail discarded by a filter")
+	}
+	if err != nil {
+		return err
+	}
+
+	for _, seen := range actions.Seen {
+		d.record(ctx, seen)
+	}
+	if actions.Vacation != nil {
+		d.sendVacation(ctx, actions.Vacation)
+	}
+	for _, n := range actions.Notifications {
+		d.sendNotification(ctx, n)
+	}
+	return nil
+}
+
+// record adds a key to the recipient's history. The mail is delivered, so a failure changes nothing.
+func (d *delivery) record(ctx context.Context, seen sieve.Seen) {
+	err := d.history().Record(ctx, d.to.User.Account, seen)
+	if err != nil {
+		d.log(zerolog.WarnLevel).Err(err).Msg("a filter will not recognize this mail")
+	}
+}
+
+func (d *delivery) history() filters.History { return d.srv.o.Filters.Runner.History() }
+
+// rejection returns the error for reject (RFC 5429 §2.1.1).
+func rejection(reason string) error {
+	answer := reply(550, 5, 7, 1, rejectionText(reason))
+	return &mailbox.Error{Kind: mailbox.Cannot, Text: filters.ErrRejected.Error(), Err: rejected{answer}}
+}
+
+// A rejected is a reply that matches filters.ErrRejected.
+type rejected struct{ reply error }
+
+func (r rejected) Error() string   { return r.reply.Error() }
+func (r rejected) Unwrap() []error { return []error{r.reply, filters.ErrRejected} }
+
+// rejectionText returns one line of ASCII that fits into a reply (RFC 5321 §4.5.3.1.5).
+func rejectionText(reason string) string {
+	printable := strings.Map(func(r rune) rune {
+		if r < ' ' || r > '~' {
+			return '?'
+		}
+		return r
+	}, strings.Join(strings.Fields(reason), " "))
+	return fmt.Sprintf("%.400s", cmp.Or(printable, "the recipient refuses this mail"))
 }

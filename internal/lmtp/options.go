@@ -8,6 +8,7 @@ import (
 	"errors"
 	"io"
 	"net/netip"
+	"sync"
 	"sync/atomic"
 	"time"
 
@@ -79,11 +80,9 @@ type Options struct {
 	// TLS is offered by STARTTLS to clients on TCP, and never required. Nil: it is not offered.
 	TLS *tls.Config
 	// IgnoreDetail delivers mail for user+detail to INBOX. Otherwise such mail goes to the mailbox
-	// with the name of the detail, if the mailbox exists. A delivery never creates a mailbox.
+	// with the name of the detail, if the mailbox exists. A detail never creates a mailbox.
 	IgnoreDetail bool
-	// Filters has the Sieve scripts. Nil: mail is not filtered.
-	Filters FilterStore
-	Sieve   Sieve
+	Filters      *Filters // nil: mail is not filtered
 	// Find replaces Store.User, see mailstore.Accounts.Recipient. Nil: Store.User is used.
 	Find func(ctx context.Context, name string) (mailstore.Recipient, error)
 	// MayPost reports whether a mailbox accepts mail for an address with a detail. If not, the mail
@@ -128,6 +127,7 @@ type Server struct {
 	refusals  *errorlog.History
 
 	forwarding atomic.Int64 // calls of Deliver that are passing mail on
+	redirects  sync.Map     // its keys are runningRedirect
 }
 
 // New returns a Server.

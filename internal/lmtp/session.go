@@ -161,6 +161,7 @@ func (s *session) tryRecipient(to string) (recipient, error) {
 	r.operation = operation
 	s.conn.tap().Recipient(r.User.Name) // the address may be an alias
 	r.client = s.conn
+	r.isRemote = true
 	r.original = s.conn.original
 	if err == nil && r.route != nil {
 		err = tx.hops.add(s.ctx, s.srv, envelope, r)
@@ -209,7 +210,8 @@ func (s *session) LMTPData(r io.Reader, status smtp.StatusCollector) error {
 		return reply(421, 4, 3, 2, string(s.conn.work.Reason()))
 	}
 	m := mail{trace: s.srv.newTrace(tx.from, tx.helo, s.conn.RemoteAddr()), spool: received, several: len(tx.recipients) > 1}
-	defer m.replace(nil)
+	defer m.finish()
+	m.stop = s.conn.stop
 	m.trace.utf8 = tx.utf8
 	s.srv.took(m.spool.Size())
 	m.sentAs = readSentAs(m.spool.Head())
@@ -222,7 +224,7 @@ func (s *session) LMTPData(r io.Reader, status smtp.StatusCollector) error {
 	for i, to := range tx.recipients {
 		err := passed[to.address]
 		if to.route == nil {
-			err = s.srv.deliver(s.ctx, &m, to)
+			err = s.srv.newDelivery(&m, to).run(s.ctx)
 		}
 		pending[i].End(s.deliveryResult(err))
 		s.srv.answered(err)
@@ -267,6 +269,9 @@ func (s *session) refused(to string, as sentAs, err error) {
 	}
 	if _, answer := errors.AsType[*smtp.SMTPError](err); answer && err != errLoop {
 		level = zerolog.InfoLevel // the recipient's server has refused the mail
+	}
+	if errors.Is(err, errRedirectDeferred) {
+		level = zerolog.WarnLevel
 	}
 	if errors.Is(err, gate.ErrPaused) {
 		level = zerolog.InfoLevel // an administrator is migrating the user

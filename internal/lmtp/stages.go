@@ -9,6 +9,7 @@ import (
 	"github.com/emersion/go-smtp"
 
 	"github.com/starling-mail/starling/internal/auth"
+	"github.com/starling-mail/starling/internal/filters"
 	"github.com/starling-mail/starling/internal/frontend/gate"
 	"github.com/starling-mail/starling/internal/lmtp/lmtpreply"
 	"github.com/starling-mail/starling/internal/telemetry/clientstage"
@@ -38,7 +39,7 @@ func (s *session) deliveryResult(err error) clientstage.Result {
 	if err == nil {
 		return clientstage.Result{}
 	}
-	onPurpose := errors.Is(err, gate.ErrPaused) || errors.Is(err, lmtpreply.ErrDeferred)
+	onPurpose := errors.Is(err, gate.ErrPaused) || errors.Is(err, lmtpreply.ErrDeferred) || errors.Is(err, filters.ErrRejected)
 	if s.ctx.Err() != nil || onPurpose {
 		return clientstage.Result{Outcome: clientstage.Aborted}
 	}

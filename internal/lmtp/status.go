@@ -29,6 +29,9 @@ func (s *Server) status(err error) error {
 	if errors.Is(err, ErrElsewhere) {
 		return reply(451, 4, 3, 5, ErrElsewhere.Error()) // a route is missing, here or in the MTA
 	}
+	if errors.Is(err, errRedirectDeferred) {
+		return reply(451, 4, 2, 4, "the recipient's mail cannot be forwarded now, try again later")
+	}
 	switch mailbox.KindOf(err) {
 	case mailbox.NonExistent:
 		return reply(550, 5, 1, 1, "no such user here")

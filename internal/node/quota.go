@@ -71,7 +71,7 @@ func (n *Node) sendQuotaNotice(ctx context.Context, notice *quota.Notice, e mail
 	if err != nil {
 		return err
 	}
-	err = n.lmtp.Deliver(ctx, name, "", bytes.NewReader(b))
+	err = n.lmtp.DeliverNotice(ctx, name, bytes.NewReader(b))
 	switch mailbox.KindOf(err) {
 	case mailbox.OverQuota, mailbox.NonExistent, mailbox.NoPerm: // the mailbox is full, or the user does not exist or is disabled
 		n.log.Info().Err(err).Str("user", name).Msg("quota warning not delivered")

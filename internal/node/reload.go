@@ -7,6 +7,7 @@ import (
 	"strings"
 
 	"github.com/starling-mail/starling/internal/config"
+	"github.com/starling-mail/starling/internal/filters"
 	"github.com/starling-mail/starling/internal/status"
 )
 
@@ -18,6 +19,10 @@ func (s *Server) reload() {
 	next, err := loadAgain(s.file)
 	if err == nil {
 		err = checkChangedDatabases(current, next)
+	}
+	var siteRules filters.SiteRules
+	if err == nil {
+		siteRules, err = reloadedSiteRules(current, next)
 	}
 	if err != nil {
 		s.reloadTLS() // a fault in the configuration must not hold up a renewal
@@ -44,6 +49,7 @@ func (s *Server) reload() {
 	}
 	s.config.Store(&merged)
 	s.reloadTLS()
+	s.filters.Runner.SetSiteRules(siteRules)
 	s.watches.reload()
 	if s.director != nil {
 		s.director.Configure(s.directorSettings(&merged))

@@ -130,6 +130,7 @@ func (s *Server) startBackgroundTasks(ctx context.Context, running *tasks) {
 	running.Go(func() { s.examineFailures(ctx) })
 	running.Go(func() { s.frontends.EndDeadClients(ctx) })
 	running.Go(func() { s.expungeOld(ctx) })
+	running.Go(func() { s.pruneFilterHistory(ctx) })
 	running.Go(func() { s.serveACME(ctx) })
 	running.Go(func() { s.watchCertificates(ctx) })
 	running.Go(func() { watchRenewals(ctx, s.renewals) })

@@ -58,6 +58,7 @@ func (s *Server) gatherFacts(stored storedFacts) *status.Facts {
 	f.AwaitingCPU = s.frontends.Admission.Overdue() + s.hasher.Overdue()
 	f.Reload = s.status.lastReload()
 	f.OpenFiles, f.MaxFiles = openFiles()
+	f.Hazards = append(f.Hazards, mtaHazards(s.filters.MTA)...)
 	s.addCounters(f)
 	if s.member != nil {
 		s.addClusterFacts(f)

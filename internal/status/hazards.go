@@ -7,6 +7,7 @@ const (
 	RecipientsInDoubt Kind = "recipients_in_doubt"
 	CleanupStopped    Kind = "cleanup_stopped"
 	ListenerFailing   Kind = "listener_failing"
+	MTAFailing        Kind = "mta_failing"
 
 	MigrationUnfinished Kind = "migration_unfinished"
 	MigrationConflict   Kind = "migration_conflict"

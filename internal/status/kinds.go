@@ -314,6 +314,11 @@ var classes = []class{{
 	impact: "Clients refuse an expired certificate.",
 	remedy: "Renew the certificate. The node loads the new file automatically.",
 }, {
+	kind: MTAFailing, severity: Warning, section: "filters-cannot-send-mail",
+	impact: "Mail that filters redirect is kept instead, after up to an hour in the MTA's queue. " +
+		"Vacation replies and notifications are not sent.",
+	remedy: "Search the MTA's log for the reply, and check its restrictions and milters for mail from the node.",
+}, {
 	kind: MailDeferred, severity: Warning, section: "mail-waits-at-the-mta", grace: 30 * time.Minute,
 	impact: "The mail waits in the MTA's queue.",
 	remedy: `Search the node's log for "mail refused". The usual reasons are a full mailbox and a failing store or backend.`,

@@ -1,0 +1,73 @@
+package autoreply
+
+import (
+	"cmp"
+	"errors"
+	"slices"
+	"strings"
+
+	"github.com/starling-mail/starling/internal/base/lazy"
+	"github.com/starling-mail/starling/internal/format/message"
+	"github.com/starling-mail/starling/internal/sieve"
+)
+
+// maxReferences limits the identifiers that a reply copies from References.
+const maxReferences = 20
+
+var messageID = lazy.Regexp(`<[!-;=?-~]{1,250}>`)
+
+// recipientFields are those that must name the user (RFC 5230 §4.5).
+var recipientFields = []string{"To", "Cc", "Bcc", "Resent-To", "Resent-Cc", "Resent-Bcc"}
+
+// Vacation returns the reply for d.Sender. Its error says why the mail gets none.
+func Vacation(d Delivery, v *sieve.Vacation) ([]byte, error) {
+	err := d.checkPersonal()
+	if err != nil {
+		return nil, err
+	}
+	known := slices.Concat(d.Own, v.Addresses)
+	if d.find(known, d.Sender) != "" {
+		return nil, errors.New("the sender is the user")
+	}
+	if !strings.Contains(d.Sender, "@") || len(d.Sender) > maxAddress {
+		return nil, errors.New("the sender is no complete address")
+	}
+	named := d.namedRecipient(known)
+	if named == "" {
+		return nil, errors.New("the header does not name the user")
+	}
+
+	var w writer
+	w.begin(d, d.from(v.From, cmp.Or(d.find(d.Own, named), d.Own[0])))
+	w.addresses("To", d.Sender)
+	w.subject(cmp.Or(v.Subject, "Auto: "+cmp.Or(d.subject(), "(no subject)"))) // RFC 5230 §5.3
+	w.references(d)
+	w.field("Auto-Submitted", "auto-replied") // RFC 3834 §3.1.7
+	return w.finish(v.Text, v.MIME), nil
+}
+
+// namedRecipient returns the first of the known addresses that the header names, or "".
+func (d Delivery) namedRecipient(known []string) string {
+	for _, name := range recipientFields {
+		for _, value := range message.FieldValues(d.Header, name) {
+			for _, a := range message.ParseAddresses(value) {
+				found := d.find(known, string(a.Mailbox)+"@"+string(a.Host))
+				if found != "" {
+					return found
+				}
+			}
+		}
+	}
+	return ""
+}
+
+// references adds the reply to the thread of the mail (RFC 5230 §5.8).
+func (w *writer) references(d Delivery) {
+	id := messageID().FindString(d.field("Message-ID"))
+	if id == "" {
+		return
+	}
+	thread := messageID().FindAllString(d.field("References"), maxReferences)
+	w.field("In-Reply-To", id)
+	w.field("References", strings.Join(append(thread, id), fold))
+}
