@@ -18,6 +18,7 @@ import (
 
 	"github.com/emersion/go-smtp"
 
+	"github.com/starling-mail/starling/internal/format/smtpdata"
 	"github.com/starling-mail/starling/internal/frontend/ending"
 	"github.com/starling-mail/starling/internal/lmtp/lmtpreply"
 	"github.com/starling-mail/starling/internal/network/fence"
@@ -374,7 +375,7 @@ func (h *hop) send(m mail) map[string]error {
 	_, err := h.do(3, "DATA")
 	answered()
 	if err == nil {
-		err = writeData(h, m.forwarded())
+		err = smtpdata.Write(h, m.forwarded())
 	}
 	errs := make(map[string]error)
 	if err != nil {

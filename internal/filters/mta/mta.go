@@ -14,6 +14,8 @@ import (
 	"strings"
 	"time"
 	"unicode"
+
+	"github.com/starling-mail/starling/internal/format/smtpdata"
 )
 
 // maxReplies limits the bytes of all replies in one connection.
@@ -170,7 +172,7 @@ func (t *Transaction) Send(ctx context.Context, text io.Reader) *Error {
 	if err != nil {
 		return t.fail(ctx, stepData, "", err)
 	}
-	err = writeText(t.text.W, text)
+	err = smtpdata.Write(t.conn, text)
 	if err == nil {
 		_, _, err = t.text.ReadResponse(250)
 	}
