@@ -15,7 +15,7 @@ import (
 	"github.com/emersion/go-smtp"
 )
 
-// A SieveFilter is a Dovecot beside a node, with the configuration of imapd setup --sieve.
+// A SieveFilter has the addresses of a server that filters mail.
 type SieveFilter struct {
 	LMTP, Sieve, POP3 string // host:port
 	To                string // the recipient; "": the test's user
@@ -29,7 +29,7 @@ func (f SieveFilter) Deliver(t *testing.T, subject, header string) {
 	}
 }
 
-// TryDeliver is like deliver, but returns Dovecot's refusal.
+// TryDeliver is like Deliver, but returns the server's refusal.
 func (f SieveFilter) TryDeliver(subject, header string) error {
 	nc, err := net.Dial("tcp", f.LMTP)
 	if err != nil {

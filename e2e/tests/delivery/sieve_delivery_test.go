@@ -5,8 +5,6 @@ package delivery
 import (
 	"errors"
 	"fmt"
-	"os"
-	"path/filepath"
 	"regexp"
 	"slices"
 	"strings"
@@ -23,21 +21,20 @@ import (
 // A place is a mailbox of a user in example.org.
 type place struct{ user, mailbox string }
 
-// TestSieveDelivery sends mail through Postfix and Dovecot, as docs/guides/sieve.md sets them up.
-// It must arrive where Starling's own LMTP would store it, and must not bounce where that defers.
+// TestSieveDelivery sends mail through Postfix to a node with filters. Mail that they keep must arrive
+// where it would without them, and a redirect passes Postfix again.
 func TestSieveDelivery(t *testing.T) {
-	dir, mta := sieveFolder(t), e2e.NewPostfix(t)
+	mta := e2e.NewPostfix(t)
 	t.Parallel()
-	n := e2e.StartNode(t, node.Settings{"auth": {"admin_login": true, "default_domain": "example.org"}})
-	conf := setupSieve(t, dir, n)
-	addFilterAdmin(t, n, conf)
+	n, f := startFilteringNode(t, node.Settings{"auth": {"admin_login": true, "default_domain": "example.org"}}, mta.Addr["smtp"])
+	e2e.Must(t, n.AddUser(t.Context(), e2e.User, e2e.Password))
 	addRecipients(t, n)
-	f := startFilter(t, dir, "a", conf, n)
 	putScript(t, f.Sieve, `require "fileinto";
 if header :is "subject" "ada+filtered" { fileinto "Shared/Closed"; }
+if header :is "subject" "lovelace+redirected" { redirect "bob@example.org"; }
 `)
 	page := e2e.DocumentedPostfix(t, e2e.OnThisMachine(mta, n, map[string]string{"127.0.0.1:24": n.LMTP}))
-	e2e.Must(t, mta.Start(t.Context(), page.Main+sieveTransports(t, f, n)+"smtpd_sasl_auth_enable = no\n", ""))
+	e2e.Must(t, mta.Start(t.Context(), page.Main+"smtpd_sasl_auth_enable = no\n", ""))
 
 	// The keys are the local parts of the recipients, and also the subjects.
 	want := map[string]place{
@@ -51,7 +48,8 @@ if header :is "subject" "ada+filtered" { fileinto "Shared/Closed"; }
 		"ada+~53hared/Closed": {"ada", "INBOX"},
 		"ada+filtered":        {"shared", "Closed"}, // the user's own filter has the user's rights
 		"lovelace":            {"ada", "INBOX"},     // an alias
-		"nobody":              {"bob", "INBOX"},     // the catch-all
+		"lovelace+redirected": {"bob", "INBOX"},
+		"nobody":              {"bob", "INBOX"}, // the catch-all
 		"o'brien=x":           {"bob", "INBOX"},
 		"locked":              {"locked", "INBOX"},
 		"postmaster+x":        {"postmaster", "INBOX"},
@@ -63,6 +61,9 @@ if header :is "subject" "ada+filtered" { fileinto "Shared/Closed"; }
 		})
 	}
 	senders.Wait()
+	e2e.Within(t, e2e.Soon, "Postfix delivers the redirect", func() bool {
+		return regexp.MustCompile(`to=<bob@example\.org>.* status=sent`).MatchString(mta.Log())
+	})
 	// Whether Postfix passes on an address with a second "@" depends on its settings.
 	f.To = `"ada+Other Users/bob@example.org/INBOX"@example.org`
 	f.Deliver(t, "other user", "")
@@ -80,9 +81,6 @@ if header :is "subject" "ada+filtered" { fileinto "Shared/Closed"; }
 			t.Errorf("mail for %s is in %v, want %v", local, got[local], where)
 		}
 	}
-	if _, err := os.Stat(filepath.Join(dir, "scripts", "example.org", "nobody")); !errors.Is(err, os.ErrNotExist) {
-		t.Errorf("an address of the catch-all has got a script directory: %v", err)
-	}
 
 	// Postfix has these addresses in its cache if the accounts were in order a moment ago.
 	for _, local := range []string{"full", "disabled"} {
@@ -91,13 +89,6 @@ if header :is "subject" "ada+filtered" { fileinto "Shared/Closed"; }
 		if reply, ok := errors.AsType[*smtp.SMTPError](err); !ok || !reply.Temporary() {
 			t.Errorf("mail for %s: got %v, want a temporary failure", local, err)
 		}
-	}
-
-	c, err := smtp.Dial(mta.Addr["smtp"])
-	e2e.Must(t, err)
-	defer c.Close()
-	if offered, _ := c.Extension("SMTPUTF8"); offered {
-		t.Error("Postfix offers SMTPUTF8, but cannot pass such mail to Dovecot")
 	}
 }
 

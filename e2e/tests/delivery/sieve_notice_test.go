@@ -6,8 +6,6 @@ import (
 	"encoding/json"
 	"fmt"
 	"net/http"
-	"os"
-	"regexp"
 	"slices"
 	"strings"
 	"testing"
@@ -19,22 +17,19 @@ import (
 	"github.com/starling-mail/starling/e2e/testhost"
 )
 
-// TestSieveToNtfy follows docs/guides/sieve.md: Postfix delivers to Dovecot, whose filter stores
-// the mail in Starling, which tells a real ntfy.
+// TestSieveToNtfy: Postfix delivers to a filter, and a real ntfy hears of the mailboxes that get the mail.
 func TestSieveToNtfy(t *testing.T) {
-	program, dir, mta := e2e.Conda(t, "ntfy"), sieveFolder(t), e2e.NewPostfix(t)
+	program, mta := e2e.Conda(t, "ntfy"), e2e.NewPostfix(t)
 	t.Parallel()
 	ntfy := startNtfy(t, program)
-	n := e2e.StartNode(t, node.Settings{"auth": {"admin_login": true, "default_domain": "example.org"}, "push": {"ntfy": []string{ntfy}}})
+	n, f := startFilteringNode(t, node.Settings{"push": {"ntfy": []string{ntfy}}}, mta.Addr["smtp"])
+	e2e.Must(t, n.AddUser(t.Context(), e2e.User, e2e.Password))
 	e2e.AwaitPushGroup(t, n)
-	conf := setupSieve(t, dir, n)
-	addFilterAdmin(t, n, conf)
-	f := startFilter(t, dir, "a", conf, n)
 	putScript(t, f.Sieve, `require ["fileinto", "copy"];
 if header :contains "subject" "alarm" { fileinto :copy "Archive"; }
 `)
 	page := e2e.DocumentedPostfix(t, e2e.OnThisMachine(mta, n, map[string]string{"127.0.0.1:24": n.LMTP}))
-	e2e.Must(t, mta.Start(t.Context(), page.Main+sieveTransports(t, f, n)+"smtpd_sasl_auth_enable = no\n", ""))
+	e2e.Must(t, mta.Start(t.Context(), page.Main+"smtpd_sasl_auth_enable = no\n", ""))
 
 	e2e.Administer(t, n, "", "user", "device", "add", e2e.User, "ntfy", "--topic", "inbox")
 	e2e.Administer(t, n, "", "user", "device", "add", e2e.User, "ntfy", "--topic", "pager", "--mailbox", "Archive")
@@ -71,18 +66,6 @@ if header :contains "subject" "alarm" { fileinto :copy "Archive"; }
 		return strings.Count(e2e.Administer(t, n, "", "user", "device", "list", e2e.User), "suspended") == 1
 	})
 	e2e.Administer(t, n, "", "user", "device", "resume", e2e.User)
-}
-
-// sieveTransports returns the lines for main.cf in docs/guides/sieve.md.
-func sieveTransports(t *testing.T, f e2e.SieveFilter, n *node.Node) string {
-	t.Helper()
-	page, err := os.ReadFile("../docs/guides/sieve.md")
-	e2e.Must(t, err)
-	lines := regexp.MustCompile("(?s)```\n(virtual_transport.*?)```").FindSubmatch(page)
-	if lines == nil {
-		t.Fatal("docs/guides/sieve.md has no lines for Postfix")
-	}
-	return strings.NewReplacer("127.0.0.1:2424", f.LMTP, "127.0.0.1:24", n.LMTP).Replace(string(lines[1]))
 }
 
 // startNtfy returns the URL of an ntfy that is open to all, but knows no token.

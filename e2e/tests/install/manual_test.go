@@ -10,7 +10,6 @@ import (
 	"testing"
 
 	"github.com/starling-mail/starling/e2e"
-	"github.com/starling-mail/starling/e2e/postfix"
 	"github.com/starling-mail/starling/e2e/testhost"
 )
 
@@ -112,23 +111,6 @@ func unpacked(t *testing.T, path string) string {
 		t.Fatalf("%v: run scripts/install-test-packages", err)
 	}
 	return path
-}
-
-// TestDirectDeliveryExample: the pattern selects only addresses that Dovecot would bounce.
-func TestDirectDeliveryExample(t *testing.T) {
-	t.Parallel()
-	postmap := unpacked(t, postfix.Folder+"/usr/sbin/postmap")
-	dir := t.TempDir()
-	e2e.WriteFile(t, dir, "main.cf", "mail_owner = nobody\ndefault_privs = daemon\nsetgid_group = "+postfix.Group+"\nmyhostname = mail.example.org\n")
-	table := e2e.WriteFile(t, dir, "direct", e2e.BlockWith(t, guides+"sieve.md", `@example\.org$/`))
-	cmd := exec.CommandContext(t.Context(), postmap, "-c", dir, "-q", "-", "regexp:"+table)
-	cmd.Env = []string{"LD_LIBRARY_PATH=" + postfix.Folder + "/usr/lib/postfix"}
-	cmd.Stdin = strings.NewReader("alice@example.org\nalice+a#b@example.org\na#b@example.org\na#b@example.net\n")
-	out, err := cmd.Output()
-	const want = "a#b@example.org\tlmtp:inet:127.0.0.1:24\n"
-	if err != nil || string(out) != want {
-		t.Errorf("got %q, %v; want %q", out, err, want)
-	}
 }
 
 func TestFail2banExamples(t *testing.T) {
