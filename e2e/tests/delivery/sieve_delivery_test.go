@@ -16,6 +16,7 @@ import (
 	"github.com/starling-mail/starling/e2e"
 	"github.com/starling-mail/starling/e2e/node"
 	"github.com/starling-mail/starling/e2e/postfix"
+	"github.com/starling-mail/starling/e2e/testhost"
 )
 
 // A place is a mailbox of a user in example.org.
@@ -26,7 +27,9 @@ type place struct{ user, mailbox string }
 func TestSieveDelivery(t *testing.T) {
 	mta := e2e.NewPostfix(t)
 	t.Parallel()
-	n, f := startFilteringNode(t, node.Settings{"auth": {"admin_login": true, "default_domain": "example.org"}}, mta.Addr["smtp"])
+	relay, err := testhost.FreeAddr()
+	e2e.Must(t, err)
+	n, f := startFilteringNode(t, node.Settings{"auth": {"admin_login": true, "default_domain": "example.org"}}, relay)
 	e2e.Must(t, n.AddUser(t.Context(), e2e.User, e2e.Password))
 	addRecipients(t, n)
 	putScript(t, f.Sieve, `require "fileinto";
@@ -34,7 +37,7 @@ if header :is "subject" "ada+filtered" { fileinto "Shared/Closed"; }
 if header :is "subject" "lovelace+redirected" { redirect "bob@example.org"; }
 `)
 	page := e2e.DocumentedPostfix(t, e2e.OnThisMachine(mta, n, map[string]string{"127.0.0.1:24": n.LMTP}))
-	e2e.Must(t, mta.Start(t.Context(), page.Main+"smtpd_sasl_auth_enable = no\n", ""))
+	e2e.Must(t, mta.Start(t.Context(), page.Main+"smtpd_sasl_auth_enable = no\n", relay+" inet n - n - - smtpd\n"))
 
 	// The keys are the local parts of the recipients, and also the subjects.
 	want := map[string]place{

@@ -22,7 +22,7 @@ func TestSieveToNtfy(t *testing.T) {
 	program, mta := e2e.Conda(t, "ntfy"), e2e.NewPostfix(t)
 	t.Parallel()
 	ntfy := startNtfy(t, program)
-	n, f := startFilteringNode(t, node.Settings{"push": {"ntfy": []string{ntfy}}}, mta.Addr["smtp"])
+	n, f := startFilteringNode(t, node.Settings{"push": {"ntfy": []string{ntfy}}}, "")
 	e2e.Must(t, n.AddUser(t.Context(), e2e.User, e2e.Password))
 	e2e.AwaitPushGroup(t, n)
 	putScript(t, f.Sieve, `require ["fileinto", "copy"];
