@@ -41,35 +41,16 @@ type Mailbox struct {
 	Create bool
 }
 
-// Describe returns the description of the script. Do not change its slices.
-func (s *Script) Describe() Description {
-	var d Description
-	var walk func([]*node)
-	walk = func(list []*node) {
-		for _, n := range list {
-			switch n.name {
-			case "redirect":
-				d.Redirects = append(d.Redirects, Target{n.args[0].strings[0], len(s.constants(n.args[0])) == 0})
-			case "vacation":
-				d.Vacation = true
-			case "include":
-				d.Includes = append(d.Includes, Include{n.args[0].strings[0], n.has("global"), n.has("optional")})
-			case "fileinto":
-				for _, name := range s.constants(n.args[0]) {
-					d.Mailboxes = append(d.Mailboxes, Mailbox{name, n.text("specialuse"), n.has("create")})
-				}
-			}
-			walk(n.block)
-		}
+// listed is an element of one list of a Description.
+type listed struct {
+	list, element any
+}
+
+// describe adds an element to a list of the script's description, unless it is there.
+func describe[T comparable](c *compiler, list *[]T, element T) {
+	key := listed{list, element}
+	if !c.described[key] {
+		c.described[key] = true
+		*list = append(*list, element)
 	}
-	walk(s.commands)
-	return d
 }
-
-// Memory returns an estimate of the bytes that the compiled script occupies.
-func (s *Script) Memory() int {
-	return 2000 * (1 + len(s.commands))
-}
-
-// MaxScriptSize is the length in bytes of the longest script that Compile accepts.
-const MaxScriptSize = 256 << 10

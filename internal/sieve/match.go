@@ -2,94 +2,218 @@ package sieve
 
 import (
 	"cmp"
-	"regexp"
-	"regexp/syntax"
-	"slices"
 	"strconv"
 	"strings"
 )
 
+// A comparator defines the equality and order of strings (RFC 4790 §9).
+type comparator uint8
+
 const (
-	octet   = "i;octet"
-	numeric = "i;ascii-numeric"
+	asciiCasemap comparator = iota
+	octet
+	asciiNumeric
 )
 
-func (n *node) comparator() string { return lower(n.text("comparator")) }
-
-// shift changes the case of ASCII letters only, so that all positions stay the same.
-func shift(s string, first, last byte) string {
-	var b []byte
-	for i := range len(s) {
-		if first <= s[i] && s[i] <= last {
-			if b == nil {
-				b = []byte(s)
-			}
-			b[i] ^= 0x20
-		}
-	}
-	if b == nil {
-		return s
-	}
-	return string(b)
+var comparators = map[string]comparator{
+	"i;ascii-casemap": asciiCasemap,
+	"i;octet":         octet,
+	"i;ascii-numeric": asciiNumeric,
 }
 
-func lower(s string) string { return shift(s, 'A', 'Z') }
-func upper(s string) string { return shift(s, 'a', 'z') }
+// A matchType says how a value is compared with a key (RFC 5228 §2.7.1, RFC 5231 §4).
+type matchType uint8
 
-var relations = map[string][]int{"lt": {-1}, "le": {-1, 0}, "eq": {0}, "ne": {-1, 1}, "ge": {0, 1}, "gt": {1}}
+const (
+	matchValue matchType = iota // also :is, which is the relation "eq"
+	matchCount
+	matchContains
+	matchGlob
+	matchRegex
+)
 
-// compareNumbers implements RFC 4790 §9.1: a text without a leading digit is infinite.
-func compareNumbers(a, b string) int {
-	digits := func(s string) (string, int) {
-		s = s[:len(s)-len(strings.TrimLeft(s, "0123456789"))]
-		if s == "" {
-			return "", 1 << 30
-		}
-		s = strings.TrimLeft(s, "0")
-		return s, len(s)
-	}
-	x, m := digits(a)
-	y, n := digits(b)
-	return cmp.Or(cmp.Compare(m, n), strings.Compare(x, y))
+var matchTypes = map[string]matchType{
+	"": matchValue, "is": matchValue, "value": matchValue, "count": matchCount,
+	"contains": matchContains, "matches": matchGlob, "regex": matchRegex,
 }
 
-// match compares values with the keys of a test.
-func (f *frame) match(n *node, values, keys []string) bool {
-	kind, fold, compare := n.of("match"), upper, strings.Compare
-	switch n.comparator() {
-	case numeric:
-		compare = compareNumbers
-	case octet:
-		fold = func(s string) string { return s }
+// A relation has the results of a comparison that satisfy it.
+type relation struct {
+	less, equal, greater bool
+}
+
+var relations = map[string]relation{
+	"lt": {less: true},
+	"le": {less: true, equal: true},
+	"eq": {equal: true},
+	"ne": {less: true, greater: true},
+	"ge": {equal: true, greater: true},
+	"gt": {greater: true},
+}
+
+func (rel relation) holds(order int) bool {
+	return order < 0 && rel.less || order == 0 && rel.equal || order > 0 && rel.greater
+}
+
+// A value is a text that a test compares with its keys.
+type value struct {
+	text   string
+	folded string // text in upper case, for i;ascii-casemap
+}
+
+// valueMemory is the size of a value without its texts.
+const valueMemory = 32
+
+func (r *run) newValue(text string) value {
+	if !r.allocate(valueMemory + len(text)) {
+		return value{}
 	}
-	if kind == "count" {
-		values = []string{strconv.Itoa(len(values))}
+	return value{text: text, folded: upper(text)}
+}
+
+// A pattern is a key, prepared for its match type and comparator.
+type pattern struct {
+	text  string
+	glob  glob
+	regex *regex
+}
+
+func (p pattern) memory() int {
+	size := len(p.text) + len(p.glob)*pieceMemory
+	if p.regex != nil {
+		size += p.regex.size * instructionMemory
 	}
-	for _, value := range values {
-		folded := fold(value)
-		for _, key := range keys {
-			f.spend(n, 1+(len(value)+len(key))/16)
-			var found bool
-			var groups []int
-			switch kind {
-			case "contains":
-				found = strings.Contains(folded, fold(key))
-			case "value", "count":
-				found = slices.Contains(relations[lower(n.text(kind))], compare(folded, fold(key)))
-			case "matches":
-				groups = f.glob(n, folded, fold(key))
-			case "regex":
-				groups = f.regex(n, value, key)
-			default:
-				found = compare(folded, fold(key)) == 0
+	return size
+}
+
+// A matcher is the comparator, the match type and the keys of a test.
+type matcher struct {
+	kind       matchType
+	comparator comparator
+	relation   relation
+	splitsKeys bool // each key is a list of words (RFC 5232 §4)
+	noCaptures bool // the test leaves the match variables alone (RFC 5173 §6)
+
+	patterns []pattern  // if all keys are constant
+	keys     []template // otherwise
+}
+
+// matcher takes the comparator and the match type.
+func (a *arguments) matcher() *matcher {
+	c := a.c
+	m := &matcher{relation: relations["eq"]}
+	c.script.memory += nodeMemory
+	tag := a.oneOf("is", "contains", "matches", "regex", "value", "count")
+	m.kind = matchTypes[tag.tag]
+	if tag.tag == "value" || tag.tag == "count" {
+		m.relation = relations[lower(tag.text())]
+		if m.relation == (relation{}) {
+			c.fail("the relation %.40q is none of lt, le, eq, ne, ge and gt", tag.text())
+		}
+	}
+
+	chosen := a.oneOf("comparator")
+	if chosen.tag == "" {
+		return m
+	}
+	name := lower(chosen.text())
+	comparator, known := comparators[name]
+	if !known {
+		c.failUnavailable("the comparator %.40q is not supported", name)
+	}
+	c.need("comparator-"+name, "the comparator")
+	if comparator == asciiNumeric && m.kind != matchValue && m.kind != matchCount {
+		c.fail("the comparator %s cannot be used with :%s", name, tag.tag)
+	}
+	m.comparator = comparator
+	return m
+}
+
+// keys takes the keys of a matcher, and prepares the constant ones.
+func (a *arguments) keys(m *matcher) {
+	c := a.c
+	keys := a.list("keys")
+	for _, key := range keys {
+		if !key.isConstant() {
+			m.keys = keys
+			continue
+		}
+		for _, text := range m.split(key.written) {
+			if c.err != nil {
+				return
 			}
-			if groups != nil && n.name != "body" {
-				f.groups = nil
-				for g := range slices.Chunk(groups, 2) {
-					f.groups = append(f.groups, clip(value[max(g[0], 0):max(g[1], 0)]))
-				}
+			p, err := m.prepare(text)
+			c.check(err)
+			c.countRegex(p.regex)
+			c.script.memory += p.memory()
+			m.patterns = append(m.patterns, p)
+		}
+	}
+	if m.keys != nil {
+		m.patterns = nil
+	}
+}
+
+func (m *matcher) split(key string) []string {
+	if m.splitsKeys {
+		return strings.Fields(key)
+	}
+	return []string{key}
+}
+
+func (m *matcher) prepare(key string) (pattern, error) {
+	if m.kind == matchRegex {
+		compiled, err := compileRegex(key, m.comparator == asciiCasemap)
+		return pattern{regex: compiled}, err
+	}
+	if m.comparator == asciiCasemap {
+		key = upper(key)
+	}
+	if m.kind == matchGlob {
+		return pattern{text: key, glob: compileGlob(key)}, nil
+	}
+	return pattern{text: key}, nil
+}
+
+// expandKeys returns the patterns of keys that have variables.
+func (m *matcher) expandKeys(r *run) []pattern {
+	var patterns []pattern
+	for _, key := range m.keys {
+		for _, text := range m.split(r.expand(key)) {
+			// At worst, each byte is a wildcard or an instruction.
+			if m.kind == matchGlob || m.kind == matchRegex {
+				r.allocate(len(text) * pieceMemory)
 			}
-			if found || groups != nil {
+			if r.err != nil {
+				return nil
+			}
+			p, err := m.prepare(text)
+			if err != nil {
+				r.fail("%v", err)
+			}
+			r.allocate(stringMemory + p.memory())
+			patterns = append(patterns, p)
+		}
+	}
+	return patterns
+}
+
+// test reports whether any value matches any key.
+func (m *matcher) test(r *run, values []value) bool {
+	if m.kind == matchCount {
+		count := strconv.Itoa(len(values))
+		values = []value{{text: count, folded: count}}
+	}
+	patterns := m.patterns
+	if m.keys != nil {
+		patterns = m.expandKeys(r)
+	}
+	for _, v := range values {
+		for i := range patterns {
+			if !r.spend(1) {
+				return false
+			}
+			if m.matches(r, v, &patterns[i]) {
 				return true
 			}
 		}
@@ -97,72 +221,68 @@ func (f *frame) match(n *node, values, keys []string) bool {
 	return false
 }
 
-// glob returns the positions of the whole value and of each wildcard, or nil. A star takes as little as it
-// can (RFC 5229 §3.2), so only the last one ever has to grow.
-func (f *frame) glob(n *node, value, key string) []int {
-	groups := []int{0, len(value)}
-	v, k, afterStar, starGroup := 0, 0, -1, 0
-	for v < len(value) || k < len(key) {
-		f.spend(n, 1)
-		escaped := 0
-		if k+1 < len(key) && key[k] == '\\' {
-			escaped = 1
-		}
-		switch {
-		case k < len(key) && key[k] == '*':
-			k++
-			if k == len(key) {
-				return append(groups, v, len(value))
-			}
-			groups = append(groups, v, v)
-			afterStar, starGroup = k, len(groups)
-		case k < len(key) && v < len(value) && (key[k] == '?' || key[k+escaped] == value[v]):
-			if key[k] == '?' {
-				groups = append(groups, v, v+1)
-			}
-			v, k = v+1, k+1+escaped
-		case afterStar < 0 || groups[starGroup-1] == len(value):
-			return nil
-		default:
-			groups = groups[:starGroup]
-			groups[starGroup-1]++
-			v, k = groups[starGroup-1], afterStar
-		}
-	}
-	return groups
+// testOne is test for a single text.
+func (m *matcher) testOne(r *run, text string) bool {
+	return m.test(r, []value{r.newValue(text)})
 }
 
-const maxRegexSize = 20_000
-
-// parseRegex returns an expression in Go's syntax, and an estimate of the size of its program.
-func parseRegex(n *node, key string) (expression string, size int) {
-	expression = "(?s)" + strings.NewReplacer(`\\`, `\\`, `\<`, `\b`, `\>`, `\b`).Replace(key) // GNU's word boundaries
-	if n.comparator() != octet {
-		expression = "(?i)" + expression
+func (m *matcher) matches(r *run, v value, p *pattern) bool {
+	text := v.text
+	if m.comparator == asciiCasemap {
+		text = v.folded
 	}
-	tree, err := syntax.Parse(expression, syntax.Perl)
-	if err != nil {
-		fail(n.line, "%v", err)
+	switch m.kind {
+	case matchContains:
+		return r.index(text, p.text) >= 0
+	case matchGlob, matchRegex:
+		return m.matchesWildcards(r, v, text, p)
 	}
-	if size = regexSize(tree); size > maxRegexSize {
-		fail(n.line, "the regular expression is too large")
+	if m.comparator == asciiNumeric {
+		r.spend((len(text) + len(p.text)) / decodeBytes)
+		return m.relation.holds(compareNumbers(text, p.text))
 	}
-	return expression, size
+	r.spend(min(len(text), len(p.text)) / scanBytes)
+	return m.relation.holds(strings.Compare(text, p.text))
 }
 
-func regexSize(tree *syntax.Regexp) int {
-	size := 1 + len(tree.Rune)
-	for _, sub := range tree.Sub {
-		size += regexSize(sub)
+// matchesWildcards matches text, which is v as the comparator sees it, and sets the match
+// variables. A failed match leaves them alone (RFC 5229 §3.2).
+func (m *matcher) matchesWildcards(r *run, v value, text string, p *pattern) bool {
+	capture := r.frame.script.captures && !m.noCaptures
+	var positions []int
+	var found bool
+	if m.kind == matchGlob {
+		positions, found = p.glob.match(r, text, capture)
+	} else {
+		positions, found = p.regex.match(r, text, capture)
 	}
-	return min(size*max(1, tree.Min, tree.Max), maxRegexSize+1)
+	if found && capture {
+		r.frame.match = match{text: v.text, positions: positions}
+	}
+	return found
 }
 
-func (f *frame) regex(n *node, value, key string) []int {
-	expression, size := parseRegex(n, key)
-	f.spend(n, size*(200+len(value)))
-	re := regexp.MustCompile(expression)
-	f.spend(n, size*len(value)*(re.NumSubexp()/8)) // each thread copies its groups
-	re.Longest()
-	return re.FindStringSubmatchIndex(value)
+// index is strings.Index within the budget.
+func (r *run) index(text, key string) int {
+	position := strings.Index(text, key)
+	searched := len(text)
+	if position >= 0 {
+		searched = position + len(key)
+	}
+	// A long key can be compared at many positions where its hash collides.
+	const longKey = 1024
+	r.spend64(int64(searched/scanBytes) * int64(1+len(key)/longKey))
+	return position
+}
+
+// compareNumbers implements RFC 4790 §9.1: a text that begins with no digit is infinite.
+func compareNumbers(a, b string) int {
+	a = a[:digitsLength(a)]
+	b = b[:digitsLength(b)]
+	if a == "" || b == "" {
+		return cmp.Compare(len(b), len(a))
+	}
+	a = strings.TrimLeft(a, "0")
+	b = strings.TrimLeft(b, "0")
+	return cmp.Or(cmp.Compare(len(a), len(b)), strings.Compare(a, b))
 }
