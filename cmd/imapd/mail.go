@@ -16,7 +16,6 @@ import (
 	"github.com/starling-mail/starling/internal/admin"
 	"github.com/starling-mail/starling/internal/base/atomicfile"
 	"github.com/starling-mail/starling/internal/base/display"
-	"github.com/starling-mail/starling/internal/config"
 	"github.com/starling-mail/starling/internal/format/message"
 	"github.com/starling-mail/starling/mailbox"
 )
@@ -270,23 +269,6 @@ func (a *app) deletesMail(do string, cmd *cobra.Command) *cobra.Command {
 	})
 	cmd.Flags().BoolVar(&yes, "yes", false, "do not ask for confirmation")
 	return cmd
-}
-
-// parseSince reads a date, a date with a time, or an age such as "2d". Dates are in the local time
-// zone. The empty text gives the zero time.
-func parseSince(text string, now time.Time) (time.Time, error) {
-	if text == "" {
-		return time.Time{}, nil
-	}
-	if age, err := config.ParseDuration(text); err == nil {
-		return now.Add(-max(age, 0)), nil
-	}
-	for _, layout := range []string{time.DateOnly, "2006-01-02 15:04", time.DateTime, time.RFC3339} {
-		if t, err := time.ParseInLocation(layout, text, now.Location()); err == nil {
-			return t, nil
-		}
-	}
-	return time.Time{}, fmt.Errorf(`%q is not a time: use for example 2d, 2026-06-01 or "2026-06-01 14:30"`, text)
 }
 
 // mailOutput says how to write the messages that were found.

@@ -70,6 +70,10 @@ func (a RemainingAccess) Notes() (notes []string) {
 			`and "imapd user app-password revoke %[3]s NAME" ends one`
 		notes = append(notes, fmt.Sprintf(format, a.User, quoteNames(a.AppPasswords), display.ShellWord(a.User)))
 	}
+	if a.Devices > 0 {
+		const format = `%s still has %s with notices of new mail, which a lock at a backend does not end: see "imapd user device list %s"`
+		notes = append(notes, fmt.Sprintf(format, a.User, display.Count(a.Devices, "device"), display.ShellWord(a.User)))
+	}
 	if len(a.OtherNames) > 0 {
 		notes = append(notes, "still connected, perhaps to the same account: "+quoteNames(a.OtherNames)+". Kick these names too")
 	}

@@ -2,9 +2,12 @@ package admin
 
 import (
 	"context"
+	"slices"
+	"strings"
 	"time"
 
 	"github.com/starling-mail/starling/internal/auth"
+	"github.com/starling-mail/starling/internal/lmtp"
 	"github.com/starling-mail/starling/internal/mailstore"
 	"github.com/starling-mail/starling/mailbox"
 )
@@ -92,7 +95,7 @@ func (p Provisioner) List(ctx context.Context, domain, after string, limit int) 
 	}
 	page := AccountPage{Users: []Account{}}
 	for {
-		users, err := p.s.Store.UserPage(ctx, r)
+		users, err := p.userPage(ctx, r)
 		if err != nil {
 			return AccountPage{}, err
 		}
@@ -118,6 +121,29 @@ func (p Provisioner) List(ctx context.Context, domain, after string, limit int) 
 			return page, nil
 		}
 	}
+}
+
+// userPage is mailstore.Users.UserPage for both spellings of an international domain.
+func (p Provisioner) userPage(ctx context.Context, r mailstore.UserRange) ([]mailbox.User, error) {
+	spellings := lmtp.DomainSpellings(strings.TrimPrefix(r.Domain, "@"))
+	users, err := p.s.Store.UserPage(ctx, r)
+	if err != nil {
+		return nil, err
+	}
+	for _, spelling := range spellings {
+		other := r
+		other.Domain = "@" + spelling
+		if other.Domain == r.Domain {
+			continue
+		}
+		more, err := p.s.Store.UserPage(ctx, other)
+		if err != nil {
+			return nil, err
+		}
+		users = append(users, more...)
+	}
+	slices.SortFunc(users, func(a, b mailbox.User) int { return strings.Compare(a.Name, b.Name) })
+	return users[:min(len(users), r.Limit)], nil
 }
 
 // on calls change with the user of a target. It begins again if another request has overtaken it, and so

@@ -408,3 +408,25 @@ func mustDo[Out any](t *testing.T, s *Service, o Operation[Out]) Out {
 	}
 	return out
 }
+
+func TestListHasBothSpellings(t *testing.T) {
+	s := newService(t)
+	want := []string{"a@müller.example", "b@xn--mller-kva.example", "c@müller.example"}
+	for _, name := range append([]string{stayer}, want...) {
+		mustDo(t, s, NewUser{Name: name})
+	}
+	for _, domain := range []string{"müller.example", "xn--mller-kva.example"} {
+		var got []string
+		for after := ""; len(got) == 0 || after != ""; {
+			page, err := s.Provisioner().List(t.Context(), domain, after, 1)
+			if err != nil || len(page.Users) != 1 {
+				t.Fatalf("%+v, %v", page, err)
+			}
+			got = append(got, page.Users[0].Name)
+			after = page.Next
+		}
+		if !slices.Equal(got, want) {
+			t.Errorf("%s: got %q", domain, got)
+		}
+	}
+}

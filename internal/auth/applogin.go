@@ -104,7 +104,7 @@ func (a *Authenticator) useAppPassword(ctx context.Context, r request, u mailbox
 	switch {
 	case len(p.Protocols) > 0 && !slices.Contains(p.Protocols, protocol):
 		return a.refuseAfterDummyHash(ctx, r.Password, "app-password-protocol")
-	case protocol == ProtocolIMAPRead && a.mayBeFilterServer(r):
+	case protocol == ProtocolIMAPRead && a.mayBeOtherService(r):
 		return a.refuseAfterDummyHash(ctx, r.Password, "app-password-loopback")
 	case !permits(p.From, r.remote):
 		return a.refuseAfterDummyHash(ctx, r.Password, "app-password-address")
@@ -120,8 +120,8 @@ func (a *Authenticator) useAppPassword(ctx context.Context, r request, u mailbox
 	return nil
 }
 
-// mayBeFilterServer reports whether a login may come from the Dovecot of "imapd setup --sieve". It checks the
-// passwords for POP3 and ManageSieve by IMAP, and then opens the mail with an administrator's full rights.
-func (a *Authenticator) mayBeFilterServer(r request) bool {
+// mayBeOtherService reports whether a login may come from a service on this machine that checks
+// passwords by IMAP, and then opens the mail with an administrator's full rights.
+func (a *Authenticator) mayBeOtherService(r request) bool {
 	return a.o.AdminLogin && (r.remote.Unmap().IsLoopback() || r.Peer.Unmap().IsLoopback())
 }

@@ -50,7 +50,7 @@ func (a *Authenticator) needsCurrentUser(r request) bool {
 	if r.Protocol == ProtocolSMTP { // it opens no mail, and goes on through a short outage of the store
 		return r.mayActForOther()
 	}
-	return r.mayActForOther() || r.Protocol == ProtocolPOP3 || r.Protocol == ProtocolSieve || a.mayBeFilterServer(r)
+	return r.mayActForOther() || r.Protocol == ProtocolPOP3 || r.Protocol == ProtocolSieve || a.mayBeOtherService(r)
 }
 
 // isCurrent reports whether the store still has the password, names and role of a login from the cache.

@@ -79,7 +79,7 @@ type Webhook struct {
 	// How long the receiver may take to answer a request.
 	Timeout time.Duration `toml:"timeout" default:"10s" min:"100ms" max:"10m"`
 	// Whether events wait for a receiver that is down, for up to `events.backlog`. That includes a
-	// receiver that answers 401 to all events. Otherwise, each becomes a dead letter after
+	// receiver that answers 401 or 404 to all events. Otherwise, each becomes a dead letter after
 	// `events.attempts`.
 	WaitForReceiver bool `toml:"wait_for_receiver"`
 }

@@ -9,7 +9,6 @@ import (
 	"fmt"
 	"net/http"
 	"net/url"
-	"slices"
 	"strings"
 
 	"github.com/starling-mail/starling/internal/base/secret"
@@ -25,7 +24,7 @@ func (v *Verifier) introspect(ctx context.Context, token string) ([]byte, error)
 	var answer []byte
 	err := v.secret.Use(ctx, func(clientSecret string) (_ secret.Verdict, err error) {
 		answer, err = v.ask(ctx, clientSecret, token)
-		return secret.Judge(err, rejectsClient), err
+		return judge(err), err
 	})
 	if err != nil {
 		return nil, err
@@ -41,16 +40,20 @@ func (v *Verifier) ChangeSecret(ctx context.Context, clientSecret string) secret
 	}
 	return v.secret.Change(clientSecret, func(clientSecret string) (secret.Verdict, error) {
 		_, err := v.ask(ctx, clientSecret, rand.Text())
-		return secret.Judge(err, rejectsClient), err
+		return judge(err), err
 	})
 }
 
-// rejectsClient reports whether the provider has refused the node's credentials. RFC 7662 prescribes
-// 401, but providers also use the statuses of their other endpoints.
-func rejectsClient(err error) bool {
-	refusal, ok := errors.AsType[*statusError](err)
-	statuses := []int{http.StatusBadRequest, http.StatusUnauthorized, http.StatusForbidden}
-	return ok && slices.Contains(statuses, refusal.code)
+// judge returns the verdict on the node's credentials. RFC 7662 prescribes 401 for wrong ones, but
+// providers also use the statuses of their other endpoints. Some answer 400 for an unreadable token.
+func judge(err error) secret.Verdict {
+	refusal, refused := errors.AsType[*statusError](err)
+	if refused && refusal.code == http.StatusBadRequest {
+		return secret.Ambiguous
+	}
+	return secret.Judge(err, func(error) bool {
+		return refused && (refusal.code == http.StatusUnauthorized || refusal.code == http.StatusForbidden)
+	})
 }
 
 // ask is introspect without the cache.

@@ -39,7 +39,9 @@ func (f *PasswdFile) list() (names []string, _ error) {
 }
 
 func (s *SQL) list(ctx context.Context, query string) (names []string, _ error) {
-	rows, err := s.db.QueryContext(ctx, query)
+	db := s.pool.acquire()
+	defer s.pool.release(db)
+	rows, err := db.QueryContext(ctx, query)
 	if err != nil {
 		return nil, err
 	}

@@ -45,6 +45,12 @@ func mysqlConfig(dsn string) (*mysql.Config, error) {
 	}
 	c.Net, c.Addr = "tcp", net.JoinHostPort(u.Hostname(), cmp.Or(u.Port(), "3306"))
 	c.Logger = silent{} // errors are returned too
+	// Without autocommit, a connection would see for ever the rows of its first query.
+	c.Params = map[string]string{"autocommit": "1"}
+	// The driver asks for these in the handshake too, but a server may ignore that.
+	if err := c.Apply(mysql.Charset("utf8mb4", "utf8mb4_general_ci")); err != nil {
+		return nil, err
+	}
 	mode, authority := "", ""
 	for name, values := range u.Query() {
 		value := values[len(values)-1]
@@ -104,28 +110,14 @@ const (
 	mixOfManyCollations  = 1271
 	incorrectStringValue = 1366 // for the parameter of a stored routine
 	impossibleConversion = 3988 // MySQL 8
-
-	databaseDenied         = 1044
-	accessDenied           = 1045
-	accessDeniedNoPassword = 1698
-	mysqlAccountLocked     = 3118
-	mariaDBAccountLocked   = 4151
 )
 
-// deniesAccess reports whether a server has refused the user or the password.
-func deniesAccess(err *mysql.MySQLError) bool {
-	switch err.Number {
-	case databaseDenied, accessDenied, accessDeniedNoPassword, mysqlAccountLocked, mariaDBAccountLocked:
-		return true
-	}
-	return false
-}
-
-// isCharsetError reports whether MySQL or MariaDB could not convert a value to a character set.
+// isCharsetError reports whether the database could not convert a value to a character set.
 func isCharsetError(err error) bool {
 	refusal, ok := errors.AsType[*mysql.MySQLError](err)
 	if !ok {
-		return false
+		const untranslatable = "22P05" // PostgreSQL
+		return sqlState(err) == untranslatable
 	}
 	switch refusal.Number {
 	case mixOfTwoCollations, mixOfThreeCollations, mixOfManyCollations, incorrectStringValue, impossibleConversion:

@@ -145,3 +145,22 @@ func FuzzMySQLAddress(f *testing.F) {
 		}
 	})
 }
+
+// TestMySQLDefaults: new rows and accents are found, whatever an administrator has set for new connections.
+func TestMySQLDefaults(t *testing.T) {
+	s := startMariaDB(t)
+	run := func(statements string) {
+		if err := s.Exec(t.Context(), "USE mail; "+statements+"; COMMIT"); err != nil {
+			t.Fatal(err)
+		}
+	}
+	run("CREATE TABLE people (name varchar(99)) CHARACTER SET utf8mb4; SET GLOBAL autocommit = 0, GLOBAL init_connect = 'SET NAMES latin1'")
+	source := newSQL(t, s.URL("mail", "starling", mariaPassword), "SELECT '' AS password FROM people WHERE name = {user}")
+	if _, err := source.Lookup(t.Context(), "zoë"); !errors.Is(err, ErrUnknown) {
+		t.Fatal(err)
+	}
+	run("INSERT INTO people VALUES (_utf8mb4 x'7a6fc3ab')")
+	if _, err := source.Lookup(t.Context(), "zoë"); err != nil {
+		t.Error(err)
+	}
+}

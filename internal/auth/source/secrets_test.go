@@ -114,12 +114,25 @@ func testRotateSQL(t *testing.T, dsn func(user, password string) string, setPass
 		if err := setPassword(password); err != nil {
 			t.Fatal(err)
 		}
-		s.db.SetMaxIdleConns(0)
+		s.pool.current.SetMaxIdleConns(0)
 	}
 	atNode := func(password string) secret.Outcome { return s.ChangeDSN(t.Context(), dsn("node", password)) }
 	rotation{s, atServer, atNode}.test(t)
 	if outcome := s.ChangeDSN(t.Context(), dsn("idle", "first")); outcome() == nil {
 		t.Error("a user without rights is taken")
+	}
+
+	busy := s.pool.acquire()
+	atServer("last")
+	if err := atNode("last")(); err != nil {
+		t.Fatal(err)
+	}
+	if err := busy.PingContext(t.Context()); err != nil {
+		t.Errorf("a running query has lost its connections: %v", err)
+	}
+	s.pool.release(busy)
+	if busy.PingContext(t.Context()) == nil {
+		t.Error("the connections of the old login stay open")
 	}
 }
 

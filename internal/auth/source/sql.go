@@ -34,14 +34,13 @@ type SQLOptions struct {
 
 // An SQL is a Backend for SQL databases.
 type SQL struct {
-	db     *sql.DB
+	pool   *sqlPool
 	file   *sqliteFile             // nil for other databases
 	login  *secret.Value[sqlLogin] // nil for SQLite
 	query  string
 	parts  []string // the placeholders, in the order of the parameters
 	hashes Hashes
 
-	connections      int
 	byDomain         bool
 	comparesPassword bool // see the function of this name
 }
@@ -50,28 +49,22 @@ var _ Finder = (*SQL)(nil)
 
 // NewSQL returns an SQL. It does not connect yet.
 func NewSQL(o SQLOptions) (s *SQL, err error) {
-	s = &SQL{hashes: o.Hashes, connections: o.Connections, byDomain: o.ByDomain}
+	s = &SQL{hashes: o.Hashes, byDomain: o.ByDomain}
 	marker := "$"
 	path, isSQLite := strings.CutPrefix(o.DSN, "sqlite:")
 	switch {
 	case isSQLite:
 		marker = "?"
 		s.file = &sqliteFile{path: path, timeout: o.Timeout}
-		s.db, err = s.file.open(false)
+		err = s.openFile(o.Connections)
 	case isMySQL(o.DSN):
 		marker = unnumbered
-		err = s.openServer(o.DSN)
+		err = s.openServer(o.DSN, o.Connections)
 	default:
-		err = s.openServer(o.DSN)
+		err = s.openServer(o.DSN, o.Connections)
 	}
 	if err != nil {
 		return nil, fmt.Errorf("dsn: %w", err)
-	}
-	s.db.SetMaxOpenConns(o.Connections)
-	s.db.SetMaxIdleConns(o.Connections)
-	s.db.SetConnMaxIdleTime(maxIdle)
-	if isSQLite {
-		s.db.SetConnMaxLifetime(reopenAfter)
 	}
 	s.query, s.parts = parameterize(o.Query, marker)
 	s.comparesPassword = comparesPassword(o.Query)
@@ -81,7 +74,7 @@ func NewSQL(o SQLOptions) (s *SQL, err error) {
 		err = errors.New("contains neither {user} nor {local}, so it is the same for all users")
 	}
 	if err != nil {
-		return nil, errors.Join(fmt.Errorf("query: %w", err), s.db.Close())
+		return nil, errors.Join(fmt.Errorf("query: %w", err), s.Close())
 	}
 	return s, nil
 }
@@ -106,13 +99,25 @@ func parameterize(template, marker string) (query string, parts []string) {
 }
 
 // openServer opens a database that has a server.
-func (s *SQL) openServer(dsn string) error {
+func (s *SQL) openServer(dsn string, connections int) error {
 	first, err := parseLogin(dsn)
 	if err != nil {
 		return err
 	}
-	s.login = secret.NewFunc(first, sqlLogin.equal)
-	s.db = sql.OpenDB(rotatingConnector{s.login})
+	s.login = secret.NewForDatabase(first, sqlLogin.equal)
+	open := func() *sql.DB { return withLimits(sql.OpenDB(rotatingConnector{s}), connections) }
+	s.pool = &sqlPool{login: s.login, open: open, current: &sqlHandle{DB: open(), login: first}}
+	return nil
+}
+
+// openFile opens a database of SQLite.
+func (s *SQL) openFile(connections int) error {
+	db, err := s.file.open(false)
+	if err != nil {
+		return err
+	}
+	db.SetConnMaxLifetime(reopenAfter)
+	s.pool = &sqlPool{current: &sqlHandle{DB: withLimits(db, connections)}}
 	return nil
 }
 
@@ -188,7 +193,7 @@ func (s *SQL) match(ctx context.Context, r row, l Login) error {
 }
 
 // Close implements Backend.
-func (s *SQL) Close() error { return s.db.Close() }
+func (s *SQL) Close() error { return s.pool.close() }
 
 // A row is the result of the query. Fields of missing columns have their zero value.
 type row struct {
@@ -230,17 +235,23 @@ func asciiOnly(name string) string {
 
 // run runs the query once.
 func (s *SQL) run(ctx context.Context, l Login) (row, error) {
+	db := s.pool.acquire()
+	defer s.pool.release(db)
+	return s.runIn(ctx, db.DB, l)
+}
+
+func (s *SQL) runIn(ctx context.Context, db *sql.DB, l Login) (row, error) {
 	args := make([]any, len(s.parts))
 	for i, place := range s.parts {
 		args[i] = part(place, l)
 	}
 	if l.isProbe && s.file == nil {
-		r, err := s.queryAndRollBack(ctx, args)
+		r, err := s.queryAndRollBack(ctx, db, args)
 		if !errors.Is(err, errNoTransaction) {
 			return r, err
 		}
 	}
-	r, err := queryRow(ctx, s.db, s.query, args)
+	r, err := queryRow(ctx, db, s.query, args)
 	if s.file != nil && s.file.needsWriting(err) {
 		return s.file.queryUnwritten(ctx, s.query, args)
 	}
@@ -250,8 +261,8 @@ func (s *SQL) run(ctx context.Context, l Login) (row, error) {
 var errNoTransaction = errors.New("the query cannot run in a transaction")
 
 // queryAndRollBack is for probes, because a stored procedure may count failures.
-func (s *SQL) queryAndRollBack(ctx context.Context, args []any) (row, error) {
-	tx, err := s.db.BeginTx(ctx, nil)
+func (s *SQL) queryAndRollBack(ctx context.Context, db *sql.DB, args []any) (row, error) {
+	tx, err := db.BeginTx(ctx, nil)
 	if err != nil { // some poolers allow none
 		return row{}, errNoTransaction
 	}

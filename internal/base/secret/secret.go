@@ -3,13 +3,16 @@
 //
 // A new secret is tried once. If that fails, the old one stays in use, and the new one is tried once
 // more when the server rejects the old one. It is not tried more often, because servers lock accounts
-// after failed logins.
+// after failed logins. Databases do not, and their errors differ with each pooler. So there, any failed
+// connection leads to a trial; see NewForDatabase.
 package secret
 
 import (
 	"context"
+	"errors"
 	"sync"
 	"sync/atomic"
+	"time"
 )
 
 // A Verdict says what the result of a request shows about the secret in it.
@@ -37,6 +40,11 @@ func Judge(err error, isRejection func(error) bool) Verdict {
 	return Unknown
 }
 
+// JudgeConnection returns the verdict for a connection to a database. Any failure counts, unless the caller has left.
+func JudgeConnection(ctx context.Context, err error) Verdict {
+	return Judge(err, func(error) bool { return !errors.Is(ctx.Err(), context.Canceled) })
+}
+
 // An Attempt makes one request with a secret. Unless the verdict is Accepted, the error must say why,
 // and the request must be safe to repeat. An Attempt may call only Current of its own Value.
 type Attempt[T any] func(T) (Verdict, error)
@@ -50,8 +58,9 @@ type Outcome func() error
 // Invariant: a secret that has failed becomes the current one only after the server has accepted it, and
 // at most one request at a time carries a secret that is not the current one.
 type Value[T any] struct {
-	equal   func(a, b T) bool
-	current atomic.Pointer[T] // changes only while mu is held
+	equal      func(a, b T) bool
+	retryEvery time.Duration     // 0: a new secret is tried only twice
+	current    atomic.Pointer[T] // changes only while mu is held
 
 	mu   sync.Mutex
 	next *candidate[T] // nil without a new secret
@@ -65,6 +74,8 @@ type candidate[T any] struct {
 	// exhausted is set when the server has rejected both secrets. It is cleared when the server accepts
 	// the old one again: that rejection then had another cause, such as a locked user.
 	exhausted bool
+	// retryAt is the earliest time of the next trial, with Value.retryEvery.
+	retryAt time.Time
 	// running is closed when the present trial ends. It is nil between trials.
 	running chan struct{}
 }
@@ -80,6 +91,17 @@ func New[T comparable](first T) *Value[T] {
 func NewFunc[T any](first T, equal func(a, b T) bool) *Value[T] {
 	v := &Value[T]{equal: equal}
 	v.current.Store(&first)
+	return v
+}
+
+// databaseRetry is the least time between two trials that follow failed connections to a database.
+const databaseRetry = 10 * time.Second
+
+// NewForDatabase is NewFunc for a secret that is tried again and again. The first failure of the old one tries
+// the new one at once, and later ones at most every ten seconds.
+func NewForDatabase[T any](first T, equal func(a, b T) bool) *Value[T] {
+	v := NewFunc(first, equal)
+	v.retryEvery = databaseRetry
 	return v
 }
 
@@ -204,7 +226,7 @@ func (v *Value[T]) claimRetry(ctx context.Context, rejected T) (_ *candidate[T],
 		switch {
 		case !v.equal(rejected, v.Current()):
 			return nil, true
-		case c == nil || c.exhausted:
+		case c == nil || c.exhausted || time.Now().Before(c.retryAt):
 			return nil, false
 		case c.running == nil:
 			c.running = make(chan struct{})
@@ -233,6 +255,11 @@ func (v *Value[T]) run(c *candidate[T], trial Attempt[T], old *Verdict) (verdict
 		case verdict == Accepted && v.next == c:
 			v.current.Store(&c.value)
 			v.next = nil
+		case verdict == Rejected && v.retryEvery > 0:
+			c.failure = err
+			if old != nil {
+				c.retryAt = time.Now().Add(v.retryEvery)
+			}
 		case verdict == Rejected:
 			c.exhausted = c.failure != nil && old != nil && *old == Rejected
 			c.failure = err

@@ -8,6 +8,7 @@ import (
 	"sync"
 	"testing"
 	"testing/synctest"
+	"time"
 )
 
 // A server accepts one password, and records those that it gets.
@@ -193,6 +194,30 @@ func TestOverlappingFirstTrials(t *testing.T) {
 		s.password, s.refusal = "new", Rejected
 		if err := v.Use(t.Context(), s.logIn); err != nil {
 			t.Errorf("after the server's change: %v", err)
+		}
+	})
+}
+
+// TestDatabase: each failure may try the new secret, the first at once and later ones every ten seconds.
+func TestDatabase(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		s := &server{password: "old", refusal: Rejected}
+		v := NewForDatabase("old", func(a, b string) bool { return a == b })
+		v.Change("new", s.logIn)
+		s.password = "" // an outage
+		for range 25 {
+			if v.Replace(t.Context(), "old", s.logIn) {
+				t.Fatal("a secret that has failed is in use")
+			}
+			time.Sleep(time.Second)
+		}
+		if len(s.got) != 4 {
+			t.Errorf("%d trials, want the first, and one each after 0, 10 and 20 seconds", len(s.got))
+		}
+		s.password = "new"
+		time.Sleep(5 * time.Second)
+		if !v.Replace(t.Context(), "old", s.logIn) || v.Current() != "new" || v.Failure() != nil {
+			t.Errorf("the secret is %q, and the failure %v", v.Current(), v.Failure())
 		}
 	})
 }

@@ -55,6 +55,33 @@ func clipName(name string) string {
 	return string(characters)
 }
 
+// findTimeout limits the wait of CountShowing for a lookup.
+const findTimeout = time.Second
+
+// CountShowing returns the number of a user's devices for ntfy and Gotify that still get notices. Unlike
+// List, it asks no backend. s may be nil.
+func (s *Service) CountShowing(ctx context.Context, name string) (count int, err error) {
+	if s == nil {
+		return 0, nil
+	}
+	limited, cancel := context.WithTimeout(ctx, findTimeout)
+	defer cancel()
+	u, err := s.o.User(limited, name)
+	if u.Account.IsZero() { // a user of a backend has one even if its lookup fails
+		if mailbox.KindOf(err) == mailbox.NonExistent {
+			return 0, nil
+		}
+		return 0, err
+	}
+	all, err := s.devices(ctx, u.Account)
+	for _, d := range all {
+		if d.Shows != "" && d.Suspended == "" && !d.ended(&u) {
+			count++
+		}
+	}
+	return count, err
+}
+
 // List returns the devices of a user, without their secrets. It checks the user's account first, so
 // that the list shows a suspension before the next mail does.
 func (s *Service) List(ctx context.Context, u mailbox.User) ([]Device, error) {

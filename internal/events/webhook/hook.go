@@ -56,11 +56,11 @@ type Options struct {
 // A Hook sends events to one receiver. Each event has a request of its own, and the events of a
 // mailbox are sent in order.
 type Hook struct {
-	o            Options
-	client       *http.Client
-	keys         atomic.Pointer[[][]byte]
-	headers      *secret.Value[http.Header]
-	unauthorized *unauthorizedEvents
+	o       Options
+	client  *http.Client
+	keys    atomic.Pointer[[][]byte]
+	headers *secret.Value[http.Header]
+	refused *refusedEvents
 
 	mu sync.Mutex
 	// lastSent has the UID of the last message sent, for each Change whose new messages were sent
@@ -81,7 +81,7 @@ func New(o Options) *Hook {
 		MaxConns:     o.Connections,
 		MaxIdleConns: o.Connections,
 	})
-	h := &Hook{o: o, client: client, unauthorized: newUnauthorizedEvents(), lastSent: make(map[string]imap.UID)}
+	h := &Hook{o: o, client: client, refused: newRefusedEvents(), lastSent: make(map[string]imap.UID)}
 	h.keys.Store(&o.Keys)
 	h.headers = secret.NewFunc(o.Headers, func(a, b http.Header) bool { return maps.EqualFunc(a, b, slices.Equal) })
 	return h
@@ -242,7 +242,7 @@ func (h *Hook) post(ctx context.Context, headers http.Header, id string, body []
 	if h.o.Wait {
 		failure = mailbox.Unavailable // durable groups do not count it as an attempt
 	}
-	number := h.unauthorized.begin()
+	number := h.refused.begin()
 	resp, err := h.client.Do(req)
 	if err != nil {
 		return secret.Unknown, &mailbox.Error{Kind: failure, Op: "send to " + req.URL.Host, Err: errors.Unwrap(err)}
@@ -253,18 +253,25 @@ func (h *Hook) post(ctx context.Context, headers http.Header, id string, body []
 	err = judge(resp, time.Now(), failure)
 	switch {
 	case err == nil:
-		h.unauthorized.accepted(id, number)
+		h.refused.accepted(id, number)
 		return secret.Accepted, nil
-	case resp.StatusCode == http.StatusUnauthorized:
-		othersAccepted := h.unauthorized.refused(id)
-		if h.o.Wait && !othersAccepted { // the receiver may be changing its key
-			err = answerError(resp, mailbox.Unavailable)
-		}
-		return secret.Ambiguous, err // the signature may be the cause
+	case resp.StatusCode == http.StatusUnauthorized: // the receiver may be changing its key
+		return secret.Ambiguous, h.refusal(id, resp, err) // the signature may be the cause
+	case resp.StatusCode == http.StatusNotFound: // as from Traefik for a stopped container, or n8n for an inactive workflow
+		return secret.Unknown, h.refusal(id, resp, err)
 	case resp.StatusCode == http.StatusForbidden:
 		return secret.Ambiguous, err
 	}
 	return secret.Unknown, err
+}
+
+// refusal returns the error for an answer that may concern all events, or only this one.
+func (h *Hook) refusal(id string, resp *http.Response, err error) error {
+	othersAccepted := h.refused.add(id)
+	if h.o.Wait && !othersAccepted {
+		return answerError(resp, mailbox.Unavailable)
+	}
+	return err
 }
 
 // Kinds lists the full names of the kinds that Options.Kinds may contain, such as

@@ -54,9 +54,12 @@ func TestUnauthorized(t *testing.T) {
 		wait  bool
 		steps []step
 	}{
-		"without waiting":   {false, []step{{1, 401, false}}},
-		"another key":       {true, []step{{1, 200, false}, {2, 401, true}, {3, 401, true}, {2, 401, true}}},
-		"one refused event": {true, []step{{1, 401, true}, {2, 200, false}, {1, 401, false}, {1, 401, false}, {3, 401, true}}},
+		"without waiting":     {false, []step{{1, 401, false}}},
+		"another key":         {true, []step{{1, 200, false}, {2, 401, true}, {3, 401, true}, {2, 401, true}}},
+		"a stopped receiver":  {true, []step{{1, 404, true}, {2, 404, true}, {1, 404, true}, {1, 200, false}}},
+		"404 for one event":   {true, []step{{1, 404, true}, {2, 200, false}, {1, 404, false}}},
+		"404 without waiting": {false, []step{{1, 404, false}}},
+		"one refused event":   {true, []step{{1, 401, true}, {2, 200, false}, {1, 401, false}, {1, 401, false}, {3, 401, true}}},
 	} {
 		r := newReceiver(t)
 		h := r.hook(t, Options{Wait: c.wait})
@@ -73,12 +76,12 @@ func TestUnauthorized(t *testing.T) {
 
 // A request that has begun before the receiver changed its key shows nothing about the new key.
 func TestLateAcceptance(t *testing.T) {
-	u := newUnauthorizedEvents()
+	u := newRefusedEvents()
 	slow := u.begin()
 	u.begin()
-	u.refused("b")
+	u.add("b")
 	u.accepted("a", slow)
-	if u.refused("b") {
+	if u.add("b") {
 		t.Error("the event does not wait")
 	}
 }

@@ -40,8 +40,8 @@ type header struct {
 	limit      int    // octets kept of each field
 }
 
-// maxFields is the largest number of fields that are kept of one header. To, Cc and Bcc may be
-// repeated.
+// maxFields is the number of kept fields after which further repetitions of To, Cc and Bcc are
+// dropped. The first field of each name is still kept.
 const maxFields = 1000
 
 // A span is the position of a field's value in header.buf.
@@ -61,9 +61,9 @@ func (h *header) begin(name []byte, ofMail bool) {
 	h.end()
 	f := fieldNamed(name)
 	switch {
-	case f == fieldOther || !ofMail && f < fieldContentType || len(h.fields) == maxFields:
+	case f == fieldOther || !ofMail && f < fieldContentType:
 		return
-	case h.has(f) && f != fieldTo && f != fieldCc && f != fieldBcc:
+	case h.has(f) && (f != fieldTo && f != fieldCc && f != fieldBcc || len(h.fields) >= maxFields):
 		return
 	case h.headerLeft == 0:
 		return // the field then counts as missing, not as empty

@@ -7,7 +7,7 @@ import (
 	"errors"
 	"fmt"
 	"net"
-	"slices"
+	"sync/atomic"
 
 	"github.com/jackc/pgx/v5"
 	"github.com/jackc/pgx/v5/pgconn"
@@ -18,7 +18,10 @@ import (
 
 // A Login has the user, the password and the CAs for new connections. It can change while a store
 // is open, or waits for its database. pgx itself reads the client certificate for each connection.
-type Login struct{ value *secret.Value[credentials] }
+type Login struct {
+	value   *secret.Value[credentials]
+	primary atomic.Pointer[primary] // nil until a store has looked for it
+}
 
 // credentials are a parsed URL, with the CAs that its files had at that time.
 type credentials struct{ *pgx.ConnConfig }
@@ -29,7 +32,7 @@ func NewLogin(url string) (*Login, error) {
 	if err != nil {
 		return nil, err
 	}
-	return &Login{secret.NewFunc(first, credentials.equal)}, nil
+	return &Login{value: secret.NewForDatabase(first, credentials.equal)}, nil
 }
 
 func parseCredentials(url string) (credentials, error) {
@@ -40,6 +43,7 @@ func parseCredentials(url string) (credentials, error) {
 	if config.ConnConfig.ConnectTimeout == 0 {
 		config.ConnConfig.ConnectTimeout = connectTimeout
 	}
+	setStartupParameters(config.ConnConfig)
 	return credentials{config.ConnConfig}, nil
 }
 
@@ -61,13 +65,17 @@ func (l *Login) Change(ctx context.Context, url string) secret.Outcome {
 // replace follows a failed connection with these credentials. It reports whether there are other
 // ones now, with which the caller should connect again.
 func (l *Login) replace(ctx context.Context, used credentials, err error) bool {
-	return rejectsLogin(err) && l.value.Replace(ctx, used, l.trial(ctx))
+	return err != nil && l.value.Replace(ctx, used, l.trial(ctx))
 }
 
 func (l *Login) trial(ctx context.Context) secret.Attempt[credentials] {
 	return func(next credentials) (secret.Verdict, error) {
-		err := next.try(ctx, next.User != l.value.Current().User)
-		return secret.Judge(err, rejectsLogin), err
+		directed := credentials{next.Copy()}
+		if p := l.primary.Load(); p != nil { // pgx gives up at the first host that has another password
+			p.direct(directed.ConnConfig)
+		}
+		err := directed.try(ctx, next.User != l.value.Current().User)
+		return secret.JudgeConnection(ctx, err), err
 	}
 }
 
@@ -98,32 +106,36 @@ func (c credentials) try(ctx context.Context, newUser bool) error {
 	return err
 }
 
-// rejectsLogin reports whether connecting has failed because of the credentials or a certificate.
+// rejectsLogin reports whether connecting has failed because of the credentials or a certificate. Only the
+// status depends on it.
 func rejectsLogin(err error) bool {
 	if err == nil {
 		return false
 	}
 	op, ok := errors.AsType[*net.OpError](err)
 	isTLSAlert := ok && op.Op == "remote error" // as for an expired client certificate
-	return Refused(err) || isTLSAlert || has[x509.UnknownAuthorityError](err) || errors.Is(err, errNoRights)
+	return Refused(err) || isTLSAlert || has[x509.UnknownAuthorityError](err)
 }
 
 func (c credentials) equal(other credentials) bool {
-	return c.User == other.User && c.Password == other.Password && c.tls().RootCAs.Equal(other.tls().RootCAs)
+	return c.User == other.User && c.Password == other.Password && c.roots().Equal(other.roots())
 }
 
-// tls returns the TLS settings, which all hosts share apart from their names. It is never nil.
-func (c credentials) tls() *tls.Config {
-	if configs := tlsConfigs(&c.Config); len(configs) > 0 {
-		return configs[0]
+// roots returns the CAs, which all hosts share. It is nil for those of the system.
+func (c credentials) roots() *x509.CertPool {
+	for _, config := range tlsConfigsByHost(&c.Config) {
+		return config.RootCAs
 	}
-	return new(tls.Config)
+	return nil
 }
 
-func tlsConfigs(c *pgconn.Config) (configs []*tls.Config) {
-	for _, entry := range slices.Concat(hostsOf(c)...) {
-		if entry.TLSConfig != nil {
-			configs = append(configs, entry.TLSConfig)
+func tlsConfigsByHost(c *pgconn.Config) map[string]*tls.Config {
+	configs := make(map[string]*tls.Config)
+	for _, h := range hostsOf(c) {
+		for _, entry := range h {
+			if entry.TLSConfig != nil {
+				configs[h.String()] = entry.TLSConfig
+			}
 		}
 	}
 	return configs
@@ -133,9 +145,13 @@ func tlsConfigs(c *pgconn.Config) (configs []*tls.Config) {
 func (c credentials) applyTo(config *pgx.ConnConfig) {
 	config.User = c.User
 	config.Password = c.Password
-	for _, own := range tlsConfigs(&config.Config) {
-		own.RootCAs = c.tls().RootCAs
-		own.VerifyPeerCertificate = c.tls().VerifyPeerCertificate // has the CAs with sslmode=verify-ca
+	sources := tlsConfigsByHost(&c.Config)
+	for address, own := range tlsConfigsByHost(&config.Config) {
+		source, found := sources[address]
+		if found {
+			own.RootCAs = source.RootCAs
+			own.VerifyPeerCertificate = source.VerifyPeerCertificate // with sslmode=verify-ca, it has the CAs or the host's name
+		}
 	}
 }
 
@@ -147,7 +163,7 @@ func (s *Store) Rejection() error {
 	return s.primary.rejection
 }
 
-// probeWithLogin is probe, and changes to new credentials if the primary rejects the old ones. Other
+// probeWithLogin is probe, and changes to new credentials if the old ones fail at the primary. Other
 // hosts do not count, since a standby may have other rules.
 func (s *Store) probeWithLogin(ctx context.Context, index int) (candidate, error) {
 	p := &s.primary

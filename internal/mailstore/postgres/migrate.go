@@ -127,7 +127,13 @@ func schema(config *pgx.ConnConfig, files fs.FS) (*sql.DB, *goose.Provider, erro
 	if err != nil {
 		return nil, nil, err
 	}
-	db := stdlib.OpenDB(*config, stdlib.OptionAfterConnect(own.apply))
+	prepare := func(ctx context.Context, c *pgx.Conn) error {
+		if err := checkPlace(ctx, c); err != nil {
+			return err
+		}
+		return own.apply(ctx, c)
+	}
+	db := stdlib.OpenDB(*config, stdlib.OptionAfterConnect(prepare))
 	p, err := goose.NewProvider(goose.DialectPostgres, db, files,
 		goose.WithDisableGlobalRegistry(true), goose.WithSessionLocker(locker))
 	if err != nil {

@@ -4,7 +4,6 @@ import (
 	"context"
 	"fmt"
 
-	"github.com/jackc/pgx/v5"
 	"github.com/jackc/pgx/v5/pgconn"
 	"github.com/jackc/pgx/v5/pgxpool"
 
@@ -41,6 +40,7 @@ func (s *Store) configure(c *pgxpool.Config) {
 	c.ConnConfig.OnNotice = noteCancelledWait
 	// The default of pgx compares the translated severity.
 	c.ConnConfig.OnPgError = func(_ *pgconn.PgConn, pg *pgconn.PgError) (keepOpen bool) { return !isFatal(pg) }
+	setStartupParameters(c.ConnConfig)
 	given := c.ConnConfig.RuntimeParams
 	if _, ok := given["application_name"]; !ok {
 		given["application_name"] = "starling"
@@ -73,14 +73,4 @@ func (s *Store) configure(c *pgxpool.Config) {
 	s.primary.sockets = newSockets()
 	c.BeforeConnect = s.primary.beforeConnect
 	c.AfterConnect = s.greet
-}
-
-// settings are the parameters of each connection. A statement sets them, because PgBouncer refuses
-// most of them in the startup message.
-type settings struct{ names, values []string }
-
-func (s settings) apply(ctx context.Context, c *pgx.Conn) error {
-	const set = `SELECT set_config(name, value, false) FROM unnest($1::text[], $2::text[]) AS s(name, value)`
-	_, err := c.Exec(ctx, set, s.names, s.values)
-	return err
 }

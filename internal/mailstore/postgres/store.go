@@ -208,6 +208,7 @@ func (s *Store) openPool(ctx context.Context) error {
 	}
 
 	s.findPrimary(ctx)
+	s.primary.login.primary.Store(&s.primary)
 	s.primary.direct(config.ConnConfig) // of several hosts, connections try the primary first
 	if err := s.checkPooler(ctx, config); err != nil {
 		s.primary.login.replace(ctx, used, err) // for the next attempt to open a shard
@@ -230,12 +231,13 @@ func (s *Store) identify(ctx context.Context) error {
 		assign = `INSERT INTO store (one, system, line, life)
 			SELECT 1, $1, $2, $3 WHERE NOT EXISTS (SELECT FROM store)
 			ON CONFLICT DO NOTHING`
-		read = `SELECT system, line, shard, directory, current_setting('fsync') FROM store`
+		read = `SELECT system, line, shard, directory, current_setting('fsync'),
+			current_setting('session_replication_role') FROM store`
 	)
 	id := mailbox.NewID()
 	var system []byte
 	var line int64
-	var fsync string
+	var fsync, role string
 	var place membership
 	err := s.onConn(ctx, func(c *pgx.Conn) error {
 		incarnation, err := s.incarnationOf(ctx, c)
@@ -244,7 +246,7 @@ func (s *Store) identify(ctx context.Context) error {
 		}
 		err = send(ctx, c, []stmt{
 			{SQL: assign, Args: []any{id[:], newLine(), incarnation}},
-			{SQL: read, Scan: records.Into(&system, &line, &place.shard, &place.directory, &fsync)},
+			{SQL: read, Scan: records.Into(&system, &line, &place.shard, &place.directory, &fsync, &role)},
 		})
 		if err != nil {
 			return err
@@ -261,6 +263,10 @@ func (s *Store) identify(ctx context.Context) error {
 	s.follow(hex.EncodeToString(system), line)
 	if fsync != "on" {
 		s.o.Log.Warn().Msg("PostgreSQL runs with fsync off: a crash may lose acknowledged mail")
+	}
+	if role == "replica" { // only a superuser may change it
+		s.o.Log.Warn().Msg("PostgreSQL runs with session_replication_role = replica, which turns triggers off: " +
+			"shared quotas are not counted, and the search index of deleted mailboxes stays")
 	}
 	return s.belong(ctx, place) // fails if the database is another shard
 }

@@ -69,11 +69,17 @@ func authorization(user, password, apiKey string) string {
 	return ""
 }
 
-// ChangeSecret replaces Options.Password or Options.APIKey; see package secret.
+// ChangeSecret replaces Options.Password or Options.APIKey; see package secret. The trial reads and writes.
 func (x *Index) ChangeSecret(ctx context.Context, password, apiKey string) secret.Outcome {
 	next := authorization(x.o.User, password, apiKey)
 	return x.client.authorization.Change(next, func(authorization string) (secret.Verdict, error) {
-		return x.client.exchange(ctx, authorization, http.MethodPost, "/"+x.name+"/_search?size=0", []byte("{}"), nil)
+		verdict, err := x.client.exchange(ctx, authorization, http.MethodPost, "/"+x.name+"/_search?size=0", []byte("{}"), nil)
+		if verdict != secret.Accepted {
+			return verdict, err
+		}
+		// This needs the right to write, and changes nothing.
+		const nothing = `{"query": {"match_none": {}}}`
+		return x.client.exchange(ctx, authorization, http.MethodPost, "/"+x.name+"/_delete_by_query", []byte(nothing), nil)
 	})
 }
 

@@ -261,3 +261,27 @@ func TestRefusedDeletions(t *testing.T) {
 		}
 	}
 }
+
+// TestNewKeyMustWrite: a key that can only search would stop the index.
+func TestNewKeyMustWrite(t *testing.T) {
+	s := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
+		switch {
+		case strings.HasSuffix(r.URL.Path, "/_search"):
+			io.WriteString(w, "{}")
+		case r.Header.Get("Authorization") == "ApiKey reader":
+			http.Error(w, "{}", http.StatusForbidden)
+		default:
+			io.WriteString(w, `{"deleted": 0}`)
+		}
+	}))
+	defer s.Close()
+	x, err := New(Options{URL: s.URL, APIKey: "old", Timeout: time.Minute})
+	if err != nil {
+		t.Fatal(err)
+	}
+	for key, works := range map[string]bool{"reader": false, "writer": true} {
+		if err := x.ChangeSecret(t.Context(), "", key)(); (err == nil) != works {
+			t.Errorf("%s: %v", key, err)
+		}
+	}
+}

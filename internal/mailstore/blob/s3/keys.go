@@ -62,8 +62,8 @@ func rejectsKeys(err error) bool {
 // trialObject is written with new keys, below Options.Prefix. It is not the name of a blob.
 const trialObject = "key-trial"
 
-// ChangeKeys gives further requests other keys; see package secret. Their trial writes and deletes an
-// object, since keys that can only read would stop all deliveries of large messages.
+// ChangeKeys gives further requests other keys; see package secret. Their trial writes, reads and deletes an
+// object, since large messages need both rights.
 func (s *Store) ChangeKeys(ctx context.Context, accessKey, secretKey string) secret.Outcome {
 	next, err := newClient(s.o, accessKey, secretKey, "")
 	if err != nil {
@@ -75,9 +75,22 @@ func (s *Store) ChangeKeys(ctx context.Context, accessKey, secretKey string) sec
 		_, err := c.PutObject(ctx, s.o.Bucket, name, strings.NewReader(content), int64(len(content)), "", "",
 			minio.PutObjectOptions{DisableContentSha256: true})
 		if err == nil {
+			err = c.tryRead(ctx, s.o.Bucket, name)
 			// A bucket may forbid deleting. The next trial then overwrites the object.
 			_ = c.RemoveObject(ctx, s.o.Bucket, name, minio.RemoveObjectOptions{})
 		}
 		return secret.Judge(err, rejectsKeys), err
 	})
+}
+
+// tryRead uses GET, because HEAD needs no right to decrypt. Another node's trial may have deleted the object.
+func (c client) tryRead(ctx context.Context, bucket, name string) error {
+	body, _, _, err := c.GetObject(ctx, bucket, name, minio.GetObjectOptions{})
+	switch {
+	case answered(err, minio.NoSuchKey):
+		return nil
+	case err != nil:
+		return err
+	}
+	return body.Close()
 }

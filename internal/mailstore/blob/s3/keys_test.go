@@ -1,6 +1,10 @@
 package s3_test
 
 import (
+	"io"
+	"net/http"
+	"net/http/httptest"
+	"strings"
 	"testing"
 
 	"github.com/starling-mail/starling/internal/mailstore/blob/s3"
@@ -43,6 +47,25 @@ func TestChangeKeys(t *testing.T) {
 		request()
 		if err := outcome(); err != nil {
 			t.Errorf("%s, after the server's change: %v", key, err)
+		}
+	}
+}
+
+// TestKeysMustRead: with keys that can only write, large messages would be unreadable.
+func TestKeysMustRead(t *testing.T) {
+	server := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
+		w.Header().Set("ETag", `"1"`)
+		w.Header().Set("Last-Modified", "Fri, 01 Jan 2027 00:00:00 GMT")
+		if r.Method == http.MethodGet && strings.Contains(r.Header.Get("Authorization"), "writer") {
+			w.WriteHeader(http.StatusForbidden)
+			io.WriteString(w, "<Error><Code>AccessDenied</Code></Error>")
+		}
+	}))
+	defer server.Close()
+	s := open(t, mockOptions(server))
+	for key, works := range map[string]bool{"writer": false, "all": true} {
+		if err := s.ChangeKeys(t.Context(), key, "secret")(); (err == nil) != works {
+			t.Errorf("%s: %v", key, err)
 		}
 	}
 }
