@@ -45,7 +45,7 @@ func Start(ctx context.Context, c *config.Config, o Options) (_ *Server, err err
 		}
 	}()
 
-	if err := checkSieve(c); err != nil {
+	if err := errors.Join(checkScriptsLink(c), checkSiteRules(c)); err != nil {
 		return nil, err
 	}
 	b := newBase(c, o.Log)
