@@ -22,6 +22,7 @@ func (d *decoder) check(c *Config) {
 	d.checkAuthSources(c)
 	d.checkStore(c)
 	d.checkUpstreams(c)
+	d.checkPOP3(&c.POP3)
 	d.checkQuota(c)
 	d.checkMailboxes(c.Mailboxes.Default)
 	d.checkSearch(&c.Search)

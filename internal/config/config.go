@@ -50,6 +50,8 @@ type Config struct {
 	LMTP LMTP `toml:"lmtp"`
 	// These settings apply to the Sieve scripts of the built-in store.
 	Sieve Sieve `toml:"sieve"`
+	// These settings apply to POP3 for users of the built-in store. See docs/guides/pop3.md.
+	POP3 POP3 `toml:"pop3"`
 	// These settings apply to `sasl` listeners, through which an MTA verifies passwords. See
 	// docs/guides/postfix.md.
 	SASL SASL `toml:"sasl"`

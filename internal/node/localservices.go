@@ -6,10 +6,11 @@ import (
 
 	"github.com/starling-mail/starling/internal/auth"
 	"github.com/starling-mail/starling/internal/auth/logincheck"
-	"github.com/starling-mail/starling/internal/builtin"
 	"github.com/starling-mail/starling/internal/filters"
 	"github.com/starling-mail/starling/internal/filters/managesieve"
+	"github.com/starling-mail/starling/internal/format/uidl"
 	"github.com/starling-mail/starling/internal/frontend"
+	"github.com/starling-mail/starling/internal/pop3"
 	"github.com/starling-mail/starling/internal/proxy/passthrough"
 	"github.com/starling-mail/starling/mailbox"
 )
@@ -23,14 +24,34 @@ func (n *storeStage) localService(service passthrough.Service) *passthrough.Loca
 }
 
 func (n *storeStage) pop3Service() *passthrough.LocalService {
-	open := func(ctx context.Context, login auth.Login, _ netip.Addr) (passthrough.LocalSession, error) {
-		return builtin.OpenPOP3(ctx, builtin.Options{Store: n.local, Account: login.Account, Confirm: n.confirmation(login)})
+	c := n.config.Load()
+	open := func(ctx context.Context, login auth.Login, remote netip.Addr) (passthrough.LocalSession, error) {
+		format, err := uidl.Parse(c.POP3.UIDLFormat)
+		if err != nil {
+			return nil, err
+		}
+		return pop3.Open(ctx, pop3.Options{
+			Store:   n.local,
+			Account: login.Account,
+			UIDL:    format,
+			Actor:   pop3Actor(login, remote),
+			Confirm: n.confirmation(login),
+			Log:     n.log.With().Str("user", login.Name).Logger(),
+		})
 	}
-	return &passthrough.LocalService{
-		Capabilities: []string{"TOP", "UIDL", "PIPELINING"},
-		Autologout:   n.config.Load().IMAP.Autologout,
-		Open:         open,
+	return &passthrough.LocalService{Capabilities: pop3.Capabilities, Autologout: c.IMAP.Autologout, Open: open}
+}
+
+// pop3Actor names a client in the record of deleted mail, in the same form as for IMAP.
+func pop3Actor(login auth.Login, remote netip.Addr) string {
+	actor := login.Name
+	if login.Agent != nil {
+		actor = login.Agent.Name + " for " + actor
 	}
+	if remote.IsValid() {
+		actor += " from " + remote.String()
+	}
+	return actor + " (POP3)"
 }
 
 func (n *storeStage) manageSieveService() *passthrough.LocalService {
