@@ -211,9 +211,9 @@ mailbox would get too many keywords, restore to another one with --to.
 
 Without --from, the keys SAVEDBEFORE, SAVEDON and SAVEDSINCE compare the date on
 which a message was deleted.`,
-		Example: `  imapd mail restore --user alice@example.org --dry-run --since 2d ALL
-  imapd mail restore --user alice@example.org --since 2d FROM bob@example.com
-  imapd mail restore --user alice@example.org --mailbox Trash --to INBOX SUBJECT "my thesis"
+		Example: `  imapd mail restore --user alice@example.org --lost --dry-run --since 2d ALL
+  imapd mail restore --user alice@example.org --lost --since 2d FROM bob@example.com
+  imapd mail restore --user alice@example.org --lost --mailbox Trash --to INBOX SUBJECT "my thesis"
   imapd mail restore --user alice@example.org --from /backup/mail --since 2026-06-01 ALL`,
 	}, func() (err error) {
 		if w.Backup != "" {
@@ -226,6 +226,7 @@ which a message was deleted.`,
 	})
 	cmd.Flags().StringVar(&w.Backup, "from", "", fromBackupUsage)
 	cmd.Flags().BoolVar(&w.ByName, "by-name", false, "with --from: restore also to a new account that has the name of one in the backup")
+	cmd.Flags().BoolVar(&w.Lost, "lost", false, "only messages that the user no longer has in any mailbox, each one once")
 	cmd.Flags().BoolVar(&w.Withdrawn, "withdrawn", false, "also restore messages that \"imapd mail expunge --all\" has deleted")
 	cmd.Flags().StringVar(&w.To, "to", "", "restore all messages to this `mailbox` instead, and create it if necessary")
 	return cmd

@@ -161,8 +161,7 @@ async function restoreWithoutDuplicates(page) {
     await client.ok(command);
   }
   await page.goto(`/deleted?name=${eve}`);
-  await press(page, 'Restore all deleted messages of INBOX');
-  await sees(page, /Skipped: 2 duplicates/);
+  await sees(page, /No mail is lost/);
   assert.match(await client.ask('a STATUS INBOX (MESSAGES)', /STATUS/), /MESSAGES 2/);
 }
 
@@ -196,10 +195,12 @@ async function restoreOnlyLostMail(page) {
   }
   await page.goto(`/deleted?name=${fay}`);
   await press(page, 'Restore all deleted messages of INBOX');
-  await sees(page, /Restored: 1 message, to INBOX. Skipped: 249 messages that the account still has, in Filed/);
+  await sees(page, /Restored: 1 message, to INBOX.*Not listed: 249 duplicates/s);
   assert.equal(await countMail(client, mailboxes), 250);
-  await fits(page, 'skipped');
-  await press(page, 'Restore these too');
+  await page.goto(`/deleted?name=${fay}&copies=yes`);
+  await sees(page, /still in Filed.*Page 1 of 2/s);
+  await fits(page, 'copies');
+  await press(page, 'Restore all deleted messages of INBOX');
   assert.equal(await countMail(client, mailboxes), 499);
 }
 

@@ -53,6 +53,8 @@ type MailWork struct {
 	Withdraw  bool `json:"withdraw,omitempty"`
 	Withdrawn bool `json:"withdrawn,omitempty"`
 
+	// Lost limits MailRestore to the lost messages of each user (see Losses).
+	Lost bool `json:"lost,omitempty"`
 	// Since selects messages that were deleted at this time or later, for MailRestore and
 	// MailPurge. Zero: all.
 	Since time.Time `json:"since,omitzero"`
@@ -69,12 +71,8 @@ type MailWork struct {
 	Use imap.MailboxAttr `json:"-"`
 	// Gentle makes the work pause in between, so that it runs for at most a tenth of the time.
 	Gentle bool `json:"-"`
-	// SkipDuplicates makes MailRestore skip deleted messages whose EMAILID the destination has without
-	// \Deleted, and restore only the last of several identical ones.
-	SkipDuplicates bool `json:"-"`
-	// AcrossMailboxes extends SkipDuplicates to the whole account: it also skips messages that another
-	// mailbox has, except Trash and Junk, and restores identical ones to only one mailbox.
-	AcrossMailboxes bool `json:"-"`
+	// Among limits a work on deleted messages to these, if it is not nil.
+	Among KeptSet `json:"-"`
 }
 
 // A MailReport is the result for one mailbox, or the progress of the work.
@@ -95,12 +93,6 @@ type MailReport struct {
 	// LeftOut is the number of matching messages that MailRestore has not restored, because they
 	// were withdrawn.
 	LeftOut int `json:"left_out,omitempty"`
-	// Duplicates is the number of messages that were skipped because of MailWork.SkipDuplicates.
-	Duplicates int `json:"-"`
-	// Elsewhere are further skipped messages: the destination lacks them, but the mailboxes in FoundIn
-	// have them (MailWork.AcrossMailboxes).
-	Elsewhere imap.UIDSet `json:"-"`
-	FoundIn   []string    `json:"-"`
 	// OverQuota says that Error is of this kind.
 	OverQuota bool `json:"-"`
 	// NameShared says that Error is a refusal, because a shared mailbox has the name of a deleted one.
@@ -121,6 +113,7 @@ type MailMessage struct {
 	From      string      `json:"from,omitempty"`
 	Subject   string      `json:"subject,omitempty"`
 	MessageID string      `json:"message_id,omitempty"`
+	EmailID   EmailID     `json:"-"` // only for MailRestore and MailPurge
 }
 
 // changes reports whether the work may change messages.
@@ -164,6 +157,9 @@ func (w *MailWork) check() error {
 	}
 	if !w.Since.IsZero() && !w.ofDeleted() {
 		return refuse("only deleted messages have a time of deletion")
+	}
+	if w.Lost && w.Do != MailRestore {
+		return refuse("only a restore can be limited to lost messages")
 	}
 	if w.Parallel < 0 || w.Parallel > maxParallel {
 		return refuse("the number of users at the same time must be from 1 to 256")
@@ -217,6 +213,9 @@ func (w MailWork) command() string {
 	}
 	if w.Withdrawn {
 		s += " --withdrawn"
+	}
+	if w.Lost {
+		s += " --lost"
 	}
 	if w.DryRun {
 		s += " --dry-run"

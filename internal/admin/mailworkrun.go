@@ -104,9 +104,11 @@ func (r *mailRun) user(ctx context.Context, u mailbox.User) {
 		}
 	}()
 	boxes, err := r.store.List(ctx, u.Account)
-	var plan restorePlan
-	if err == nil && r.AcrossMailboxes {
-		plan, err = r.planRestore(ctx, u.Account, boxes)
+	among := r.Among
+	if err == nil && r.Lost {
+		var losses Losses
+		losses, err = FindLosses(ctx, r.store.(keptMail).Store, u.Account, boxes)
+		among = losses.Lost
 	}
 	if err != nil {
 		if ctx.Err() == nil && mailbox.KindOf(err) != mailbox.NonExistent { // otherwise the user was removed meanwhile
@@ -125,11 +127,14 @@ func (r *mailRun) user(ctx context.Context, u mailbox.User) {
 			continue
 		}
 		r.found.Store(true)
+		if among != nil && len(among[box.ID]) == 0 {
+			continue
+		}
 		if r.Do == MailRestore {
 			to = destination{account: u.Account, name: cmp.Or(mailbox.CanonicalName(r.To), box.Name), create: true}
 			to.isNamesake = r.To == "" && (!box.Deleted.IsZero() || box.IsReplaced())
 		}
-		err := r.mailbox(ctx, u.Name, box, &to, plan)
+		err := r.mailbox(ctx, u.Name, box, &to, among[box.ID])
 		if err != nil && ctx.Err() == nil && mailbox.KindOf(err) != mailbox.NonExistent { // otherwise the mailbox was deleted meanwhile
 			r.report(MailReport{
 				User:       u.Name,
@@ -158,9 +163,12 @@ func (r *mailRun) selects(box mailstore.Info) bool {
 	return r.Mailbox == "" || box.Name == mailbox.CanonicalName(r.Mailbox)
 }
 
-// mailbox works on one mailbox.
-func (r *mailRun) mailbox(ctx context.Context, user string, box mailstore.Info, to *destination, plan restorePlan) error {
+// mailbox works on one mailbox, and only on the messages among, unless that is nil.
+func (r *mailRun) mailbox(ctx context.Context, user string, box mailstore.Info, to *destination, among imap.UIDSet) error {
 	uids, unread := r.query(ctx, box)
+	if among != nil {
+		uids = uidset.Intersect(uids, among)
+	}
 	if r.ofDeleted() {
 		selected, leftOut, err := r.selected(ctx, box.ID, uids)
 		if err != nil {
@@ -170,19 +178,6 @@ func (r *mailRun) mailbox(ctx context.Context, user string, box mailstore.Info, 
 		if leftOut > 0 {
 			r.report(MailReport{User: user, Mailbox: box.Name, BoxID: box.ID.String(), LeftOut: leftOut})
 		}
-	}
-	if r.Do == MailRestore && r.SkipDuplicates {
-		missing, err := r.store.(keptMail).missingIn(ctx, to, box.ID, uids)
-		if err != nil {
-			return errors.Join(unread, err)
-		}
-		skipped := MailReport{User: user, Mailbox: box.Name, BoxID: box.ID.String()}
-		lost := plan.divide(box.ID, missing, &skipped)
-		skipped.Duplicates = int(uidset.Count(uids) - uidset.Count(lost) - uidset.Count(skipped.Elsewhere))
-		if skipped.Duplicates > 0 || len(skipped.Elsewhere) > 0 {
-			r.report(skipped)
-		}
-		uids = lost
 	}
 	for chunk := range uidset.Chunks(uids, mailstore.ChunkSize) {
 		x := MailReport{User: user, Mailbox: box.Name, BoxID: box.ID.String(), Count: int(uidset.Count(chunk))}
@@ -253,7 +248,7 @@ func (r *mailRun) change(ctx context.Context, box mailbox.ID, uids imap.UIDSet, 
 func (r *mailRun) describe(ctx context.Context, box mailbox.ID, uids imap.UIDSet) (list []MailMessage, err error) {
 	fields := mailstore.FieldFlags | mailstore.FieldReceived | mailstore.FieldSize | mailstore.FieldStructure
 	if r.ofDeleted() {
-		fields |= mailstore.FieldSaved | mailstore.FieldDeletedBy
+		fields |= mailstore.FieldSaved | mailstore.FieldDeletedBy | mailstore.FieldIDs
 	}
 	var header message.SortData
 	for row, err := range rowsOf(ctx, r.store, box, uids, fields) {
@@ -262,7 +257,7 @@ func (r *mailRun) describe(ctx context.Context, box mailbox.ID, uids imap.UIDSet
 		}
 		x := MailMessage{UID: row.UID, Received: forJSON(row.Received), Size: row.Size, Flags: row.Flags.List()}
 		if r.ofDeleted() {
-			x.Deleted, x.DeletedBy = row.Saved, row.DeletedBy
+			x.Deleted, x.DeletedBy, x.EmailID = row.Saved, row.DeletedBy, row.EmailID
 		}
 		if err := message.DecodeSortData(row.Structure, &header); err != nil {
 			x.Subject = "(damaged)"

@@ -28,9 +28,10 @@ type GetPasswordState struct {
 
 // A PasswordState is the answer of GetPasswordState.
 type PasswordState struct {
-	User   string `json:"user"`
-	Stored bool   `json:"stored,omitempty"` // the store has a password, so no source is asked
-	Locked bool   `json:"locked,omitempty"`
+	User     string `json:"user"`
+	Stored   bool   `json:"stored,omitempty"` // the store has a password, so no source is asked
+	Locked   bool   `json:"locked,omitempty"`
+	Disabled bool   `json:"disabled,omitempty"`
 	// SourcePassword is not Confirmed if the source has failed.
 	auth.SourcePassword
 }
@@ -40,7 +41,13 @@ func (o GetPasswordState) do(ctx context.Context, s *Service) (PasswordState, er
 	if err != nil {
 		return PasswordState{}, err
 	}
-	return PasswordState{User: u.Name, Stored: u.HasPassword(), Locked: u.Locked(), SourcePassword: s.sourcePassword(ctx, u.Name)}, nil
+	return PasswordState{
+		User:           u.Name,
+		Stored:         u.HasPassword(),
+		Locked:         u.Locked(),
+		Disabled:       u.Disabled,
+		SourcePassword: s.sourcePassword(ctx, u.Name),
+	}, nil
 }
 
 func (s *Service) sourcePassword(ctx context.Context, name string) auth.SourcePassword {

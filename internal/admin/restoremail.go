@@ -37,6 +37,7 @@ func (s *Service) restoreFromBackup(ctx context.Context, w MailWork, report func
 	find.Since = time.Time{}
 	find.To = ""
 	find.Brief = false
+	find.Lost = false // the restorer leaves out the messages that the user has
 	finder := &Service{Store: backup, Names: s.Names, ParseKeys: s.ParseKeys}
 	r := restorer{work: w, from: backup, to: s.Store}
 	err = find.each(ctx, finder, func(x MailReport) { // one call at a time

@@ -19,10 +19,12 @@ type UserReport struct {
 	Connections       []Connection        `json:"connections"`
 	ServerConnections []ServerConnections `json:"server_connections"`
 	Mailboxes         []WatchedMailbox    `json:"mailboxes"`
-	Refusals          []Refusal           `json:"refusals"`             // the latest first
-	SlowLogins        []SlowLogin         `json:"slow_logins"`          // the latest first
-	Unanswered        []string            `json:"unanswered,omitempty"` // nodes
-	Outdated          []string            `json:"outdated,omitempty"`   // documented, but always empty
+	Refusals          []Refusal           `json:"refusals"`    // the latest first
+	SlowLogins        []SlowLogin         `json:"slow_logins"` // the latest first
+	// Served means that a node remembers a login or a delivery of this user at a backend.
+	Served     bool     `json:"served,omitempty"`
+	Unanswered []string `json:"unanswered,omitempty"` // nodes
+	Outdated   []string `json:"outdated,omitempty"`   // documented, but always empty
 }
 
 // HasRelayedClients reports whether IMAP clients have connections of their own to the backend.

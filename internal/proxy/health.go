@@ -252,7 +252,12 @@ func (p *Proxy) observeDelivery(ctx context.Context, r *Route, route *lmtp.Route
 	server := p.healthOf(r)
 	account := p.healthAccount(r.Upstream, r.LoginName)
 	route.Dial = observeDial(server, health.LMTP, route.Dial)
-	route.Greeted = func(err error) { server.Connected(health.LMTP, connectionResult(err)) }
+	route.Greeted = func(err error) {
+		server.Connected(health.LMTP, connectionResult(err))
+		if err != nil {
+			server.NoteDeferred(account, err)
+		}
+	}
 	route.Began = func() { r.connected(protocolLMTP) }
 	route.DeferRefusal = p.callouts.Status(route.Address).Deferring
 	accepted := false
@@ -287,6 +292,12 @@ func (p *Proxy) observeDelivery(ctx context.Context, r *Route, route *lmtp.Route
 		route.Sent = func() func(bool) { return server.SentMail(account) }
 		reportLateGreeting(server, account, route)
 	}
+}
+
+// HasServed reports whether this node remembers a login or a delivery of a user at a backend.
+func (p *Proxy) HasServed(user string) bool {
+	u := p.UpstreamOf(user)
+	return u != nil && p.health.HasWorked(u.Name, p.healthAccount(u, user))
 }
 
 // refusesKnownUser reports whether a reply to RCPT denies an account that has worked. Spam cannot cause that.

@@ -454,6 +454,12 @@ func serviceProblem(b *BackendFacts, s health.Status) Problem {
 			p.Remedy = "Check the backend's log. The usual causes are a milter, the authentication service and a per-client limit."
 		}
 	}
+	switch {
+	case s.Service == health.LMTP && p.Kind == BackendUnreachable:
+		users = slices.Concat(s.Accounts, b.Symptoms.Recipients)
+	case s.Service == health.IMAP:
+		users = slices.Concat(users, b.CutOff)
+	}
 	if s.Err != nil {
 		p = p.because(s.Err.Error())
 	}

@@ -21,6 +21,7 @@ type PoolServer struct {
 	UsersWaitFor      time.Duration
 	AwaitedFor        time.Duration
 	Works, TakesUsers bool
+	CutOff            []string
 }
 
 // othersInPool returns the other servers in the pool of b.
@@ -45,6 +46,11 @@ func (c *checker) withPoolEffects(b *BackendFacts, problems []Problem) []Problem
 		p := &problems[i]
 		if b.HangsFor > 0 && isHangSymptom(*p) {
 			p.Remedy = "Check whether its mount hangs."
+		}
+		mayBeFrozen := isIMAPUnreachable(*p) && p.evidence == silence && b.HangsFor == 0
+		if mayBeFrozen && hasTarget {
+			p.Remedy = "If it is frozen, or cut off from all nodes, it must not resume, because its users move on: " +
+				stopRemedy(b) + " " + p.Remedy
 		}
 		switch {
 		case !isOutage(*p):
@@ -134,7 +140,10 @@ func hangProblem(b *BackendFacts, hasTarget bool) Problem {
 		p.Remedy = "Its mount may hang. If the other backends reach the storage, " + stopRemedy(b) + " Otherwise repair the storage."
 	}
 	p.protocols = protocolsOf(b.Services...)
-	return p.affecting(b.Users...)
+	if b.Symptoms.Stuck.Err == nil && len(b.Symptoms.Recipients) > 0 { // only its deliveries hang
+		return p.affecting(b.Symptoms.Recipients...)
+	}
+	return p.affecting(slices.Concat(b.Users, b.Symptoms.Recipients)...)
 }
 
 // stopRemedy returns the end of a sentence. "down" alone would let the server do its work beside another.

@@ -151,3 +151,29 @@ func TestLabelNamesTheService(t *testing.T) {
 		}
 	}
 }
+
+// TestFrozenServer: the problem has the users who were cut off. Only a server that may resume must be killed.
+func TestFrozenServer(t *testing.T) {
+	for outcome, mayResume := range map[health.Outcome]bool{health.Busy: true, health.Timeout: true, health.Refused: false} {
+		silent := health.Status{Service: health.IMAP, State: health.Unreachable, Outcome: outcome, Err: os.ErrDeadlineExceeded}
+		frozen := BackendFacts{Upstream: "mail", Address: "a:143", Pool: true, Statuses: []health.Status{silent}, CutOff: []string{"ada"}}
+		other := BackendFacts{Upstream: "mail", Address: "b:143", Pool: true, Works: true, TakesUsers: true}
+		c := checker{Facts: &Facts{Backends: []BackendFacts{frozen, other}}}
+		p := c.withPoolEffects(&frozen, backendProblems(&frozen))[0]
+		if strings.Contains(p.Remedy, "must not resume") != mayResume || !slices.Equal(p.Users, []string{"ada"}) {
+			t.Errorf("outcome %v: %+v", outcome, p)
+		}
+	}
+}
+
+// TestHangingLMTP: the users are those whose mail waits, not those with IMAP clients.
+func TestHangingLMTP(t *testing.T) {
+	silent := health.Status{Service: health.LMTP, State: health.Unreachable, Outcome: health.Busy, Err: os.ErrDeadlineExceeded}
+	b := BackendFacts{Upstream: "mail", Address: "a:143", Pool: true, Users: []string{"reader"}, Statuses: []health.Status{silent}}
+	b.Symptoms.Recipients = []string{"recipient"}
+	for _, p := range []Problem{backendProblems(&b)[0], hangProblem(&b, true)} {
+		if !slices.Equal(p.Users, []string{"recipient"}) {
+			t.Errorf("%s: %q", p.Text, p.Users)
+		}
+	}
+}

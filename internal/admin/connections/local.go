@@ -166,6 +166,7 @@ func (l *Local) UserState(user string) (state UserState) {
 			state.Server = usage.Address
 		}
 	}
+	state.Served = l.Proxy.HasServed(user)
 	state.Mailboxes = l.relayedMailboxes(user)
 	for _, account := range l.Upstreams.AccountsOf(user) {
 		state.ServerConnections = append(state.ServerConnections, serverConnections(account))

@@ -90,6 +90,7 @@ type UserState struct {
 	Refusals          []admin.Refusal           `json:"refusals,omitempty"`
 	SlowLogins        []admin.SlowLogin         `json:"slow_logins,omitempty"`
 	Server            string                    `json:"server,omitempty"` // the address at which the user is logged in
+	Served            bool                      `json:"served,omitempty"` // see admin.UserReport
 }
 
 // A NodeLoad is one node's part of balance.Loads.

@@ -68,6 +68,7 @@ func (r *Reporter) addUserStates(
 	// The question for the clients reports a failure of this node.
 	unanswered, _ = r.Cluster.Each(ctx, Request{Action: DescribeUser, Which: which}, func(node string, reply Reply) {
 		server = cmp.Or(server, reply.User.Server)
+		report.Served = report.Served || reply.User.Served
 		for _, c := range reply.User.ServerConnections {
 			c.Node = node
 			report.ServerConnections = append(report.ServerConnections, c)

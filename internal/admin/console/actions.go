@@ -101,10 +101,8 @@ var actions = map[string]action{
 		subject:  (*request).somebodyElse,
 		details:  (*request).removalDetails,
 		back:     "/users",
-		note: "All connections end. " +
-			"The page “Users” can restore the user for the time in store.removed_retention, by default 7 days. " +
-			"Then the mail is deleted.",
-		run: (*request).removeUser,
+		note:     "All connections end.",
+		run:      (*request).removeUser,
 	},
 	"restore user": {
 		admin:    true,
@@ -194,6 +192,7 @@ var actions = map[string]action{
 		question: "Use the backend %s again?",
 		button:   "Use it again",
 		subject:  serverSubject,
+		details:  func(v *request) (string, error) { return v.faultOf(v.field("server")) },
 		run: func(v *request) (string, error) {
 			return v.setServer("up", "The backend is in use.")
 		},

@@ -93,7 +93,7 @@ func (b *browser) press(button string, fields ...string) *browser {
 		found := false
 		for n := range form.Descendants() {
 			switch {
-			case n.Data == "input" && slices.Contains([]string{"folder", "skipped"}, attribute(n, "name")):
+			case n.Data == "input" && attribute(n, "name") == "folder":
 				values.Add(attribute(n, "name"), attribute(n, "value"))
 			case n.Data == "input" && attribute(n, "name") == "administrator" && !hasAttribute(n, "checked"):
 			case n.Data == "input":

@@ -60,12 +60,12 @@ func TestRestore(t *testing.T) {
 			t.Fatal(err)
 		}
 	}
-	b.get("/deleted").sees("Projects with the folders below it", "Projects2", "7 messages").checkForms()
-	b.press("Restore the folder").sees("Restored: 4 messages, to Projects, Projects/<b>2026</b>.", "Projects2", "3 messages").misses("with the folders below it")
+	b.get("/deleted?copies=yes").sees("Projects with the folders below it", "Projects2", "7 messages").checkForms()
+	b.press("Restore the folder").sees("Restored: 4 messages, to Projects, Projects/<b>2026</b>.", "Projects2", "2 duplicates").misses("with the folders below it")
 
 	full := admin.SetQuota{User: ada, Limits: &mailbox.QuotaLimits{Storage: 1, Messages: -1}}
 	if _, err := s.o.Admin.Do(t.Context(), full); err != nil {
 		t.Fatal(err)
 	}
-	b.get("/deleted").press("Restore the chosen messages").sees("Restored: 0 messages. The others could not be restored.", "3 messages", "three")
+	b.get("/deleted").press("Restore the chosen messages").sees("Restored: 0 messages. The others could not be restored.", "1 message", "three")
 }

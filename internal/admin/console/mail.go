@@ -24,7 +24,6 @@ type mailPage struct {
 type foundMail struct {
 	Messages []foundMessage // the latest ones
 	Total    int
-	byBox    map[string]int // the number of messages, by BoxID
 }
 
 type foundMessage struct {
@@ -44,17 +43,16 @@ func (v *request) mail() error {
 		keys = searchKeys(page.Search)
 	}
 	var err error
-	page.foundMail, err = v.find(admin.MailWork{Do: admin.MailSearch, User: page.User, Keys: keys})
+	page.foundMail, err = v.find(admin.MailWork{Do: admin.MailSearch, User: page.User, Keys: keys}, maxRows)
 	if err != nil {
 		return err
 	}
 	return v.show("mail", "Mail of "+page.User, page)
 }
 
-// find returns the messages that w selects. Deleted messages are sorted by the time of their deletion.
+// find returns the latest messages that w selects, up to limit. Deleted messages are sorted by the time of their deletion.
 // If the text of a search is unusable, the page says so at its field.
-func (v *request) find(w admin.MailWork) (found foundMail, err error) {
-	found.byBox = make(map[string]int)
+func (v *request) find(w admin.MailWork, limit int) (found foundMail, err error) {
 	var list []foundMessage
 	date := func(m foundMessage) time.Time {
 		if !m.Deleted.IsZero() {
@@ -62,22 +60,27 @@ func (v *request) find(w admin.MailWork) (found foundMail, err error) {
 		}
 		return m.Received
 	}
+	keepLatest := func() {
+		slices.SortStableFunc(list, func(a, b foundMessage) int { return date(b).Compare(date(a)) })
+		list = list[:min(len(list), limit)]
+	}
 	var failed string
 	err = v.o.Mail.WorkOnMail(v.r.Context(), w, func(r admin.MailReport) {
 		if r.Error != "" {
 			failed = r.Error
 		}
 		found.Total += len(r.Messages)
-		found.byBox[r.BoxID] += len(r.Messages)
 		for _, m := range r.Messages {
 			if !v.admin && !strings.HasPrefix(m.DeletedBy, v.user.Name+" from ") {
 				m.DeletedBy, _, _ = strings.Cut(m.DeletedBy, " from ") // hide the address and the program of others
 			}
 			list = append(list, foundMessage{m, r.Mailbox, r.BoxID})
 		}
-		slices.SortStableFunc(list, func(a, b foundMessage) int { return date(b).Compare(date(a)) })
-		list = list[:min(len(list), maxRows)]
+		if len(list) > limit {
+			keepLatest()
+		}
 	})
+	keepLatest()
 	if err == nil && failed != "" {
 		err = &mailbox.Error{Kind: mailbox.Unavailable, Op: "find mail: " + failed}
 	}

@@ -1,6 +1,7 @@
 package console
 
 import (
+	"cmp"
 	"slices"
 	"strings"
 
@@ -66,7 +67,8 @@ func (v *request) effectWithinPool(found *admin.UserServer, target string) (stri
 	case hangs(target):
 		return target + " hangs. There the user may get no answers, and no new mail.", nil
 	}
-	return "The mail programs of the user reconnect automatically.", nil
+	fault, err := v.faultOf(target)
+	return cmp.Or(fault, "The mail programs of the user reconnect automatically."), err
 }
 
 // moveUser carries out the move in the form, and says where the user is afterwards.

@@ -78,13 +78,23 @@ func (v *request) invalidName(field, typed string, err error) error {
 }
 
 // nameSearch returns a function that reports whether a name contains all words of a text. It ignores case,
-// accents and apostrophes.
+// accents, apostrophes and commas. Of "Name <address>", only the address counts.
 func nameSearch(text string) func(name string) bool {
-	words := strings.Fields(searchForm(text))
+	words := strings.Fields(strings.ReplaceAll(searchForm(addressIn(text)), ",", " "))
 	return func(name string) bool {
 		name = searchForm(name)
 		return !slices.ContainsFunc(words, func(word string) bool { return !strings.Contains(name, word) })
 	}
+}
+
+// addressIn returns the part of a text in angle brackets, or else the whole text.
+func addressIn(text string) string {
+	_, rest, opens := strings.Cut(text, "<")
+	address, _, closes := strings.Cut(rest, ">")
+	if opens && closes {
+		return address
+	}
+	return text
 }
 
 // sortByName sorts a list alphabetically, with accented letters among the plain ones.

@@ -38,3 +38,12 @@ func TestSearchIgnoresAccents(t *testing.T) {
 	b.get("/users?search=lukasz").sees("1 user", "łukasz@example.org")
 	b.get("/users?search=josa").misses("josé")
 }
+
+func TestSearchOfPastedNames(t *testing.T) {
+	for _, text := range []string{"garcia, emile", "Mr. Someone <emile.garcia@example.org>", "<Émile.Garcia@example.org>"} {
+		has := nameSearch(text)
+		if !has("émile.garcia@example.org") || has("emile@example.org") {
+			t.Errorf("%q finds the wrong names", text)
+		}
+	}
+}

@@ -51,7 +51,9 @@ func (v *request) passwordNote(user string) (note string) {
 	if text := state.SourceNote(); text != "" {
 		note += " Note: " + text + "."
 	}
-	if state.Locked {
+	if state.Disabled {
+		note += " The user stays disabled until you choose “Enable”."
+	} else if state.Locked {
 		note += " The user stays locked until you choose “Enable”."
 	}
 	return note

@@ -9,6 +9,8 @@ import (
 	"strconv"
 	"strings"
 
+	"github.com/emersion/go-imap/v2"
+
 	"github.com/starling-mail/starling/internal/admin"
 	"github.com/starling-mail/starling/internal/format/uidset"
 	"github.com/starling-mail/starling/mailbox"
@@ -27,26 +29,25 @@ func (v *request) restore() error {
 	if err != nil {
 		return err
 	}
-	kept, err := v.o.Admin.Store.KeptMailboxes(v.r.Context(), user.Account)
+	list, err := v.listDeleted(user)
 	if err != nil {
 		return err
 	}
 	result := restoreResult{isDeletedFolder: make(map[string]bool), into: make(map[string]bool)}
-	for _, box := range kept {
+	for _, box := range list.kept {
 		result.isDeletedFolder[box.ID.String()] = !box.Deleted.IsZero()
 	}
-	works, err := v.chosenRestores(user.Name, result.isDeletedFolder)
+	chosen, err := v.chosenOf(list.set())
 	if err != nil {
 		return err
 	}
-	if len(works) == 0 {
+	if chosen == nil {
 		v.refuseForm("restore", refuse(mailbox.Cannot, "please choose at least one message"))
 		return v.deleted()
 	}
-	for _, work := range works {
-		err := v.o.Mail.WorkOnMail(v.r.Context(), work, result.add)
-		result.failed = cmp.Or(err, result.failed)
-	}
+	work := admin.MailWork{Do: admin.MailRestore, User: user.Name, Keys: "ALL", Among: chosen}
+	err = v.o.Mail.WorkOnMail(v.r.Context(), work, result.add)
+	result.failed = cmp.Or(err, result.failed)
 	v.audit("mail restore", user.Name, result.failed)
 
 	text := result.String()
@@ -58,78 +59,61 @@ func (v *request) restore() error {
 			reason = "Another folder has taken the name of the deleted one, and is shared. Rename that folder first, " +
 				"or let an administrator choose a folder with “imapd mail restore --to”."
 		case result.overQuota:
-			reason = v.explainQuota(user.Account, works)
+			reason = v.explainQuota(user.Account, work)
 		}
 		text += " The others could not be restored. " + reason
 	}
-	outcome := notice{Text: text, Wrong: result.failed != nil}
-	if len(result.elsewhere) == 0 {
-		return v.back(deletedPath(user.Name), outcome)
-	}
-	v.notice = outcome // no redirect, because a cookie has no room for the skipped messages
-	return v.showDeleted(result.skippedFields())
+	return v.back(deletedPath(user.Name), notice{Text: text, Wrong: result.failed != nil})
 }
 
 var errNoMessage = refuse(mailbox.Cannot, "the form refers to a message that does not exist")
 
-// chosenRestores returns the work that the form requests. A message that was ticked is restored even if
-// it is a duplicate.
-func (v *request) chosenRestores(user string, isDeletedFolder map[string]bool) (works []admin.MailWork, err error) {
-	all := admin.MailWork{Do: admin.MailRestore, User: user, Keys: v.deletedKeys(), SkipDuplicates: true}
+// chosenOf returns those of the listed messages that the form requests, or nil if it requests none.
+func (v *request) chosenOf(listed admin.KeptSet) (admin.KeptSet, error) {
 	if v.field("all") != "" {
-		all.AcrossMailboxes = true
-		return []admin.MailWork{all}, nil
+		return listed, nil
 	}
-	uids := make(map[string][]string) // by mailbox
+	ticked := make(map[mailbox.ID][]imap.UID)
 	for _, choice := range v.r.PostForm["message"] {
 		box, uid, _ := strings.Cut(choice, " ")
-		_, err := mailbox.ParseID(box)
-		if n, bad := strconv.ParseUint(uid, 10, 32); err != nil || bad != nil || n == 0 {
+		id, err := mailbox.ParseID(box)
+		n, bad := strconv.ParseUint(uid, 10, 32)
+		if err != nil || bad != nil || n == 0 {
 			return nil, errNoMessage
 		}
-		uids[box] = append(uids[box], uid)
+		ticked[id] = append(ticked[id], imap.UID(n))
 	}
-	for box, list := range uids {
-		works = append(works, admin.MailWork{Do: admin.MailRestore, User: user, BoxID: box, Keys: "UID " + strings.Join(list, ",")})
+	chosen := make(admin.KeptSet)
+	for id, uids := range ticked {
+		chosen[id] = uidset.Intersect(listed[id], uidset.Of(uids...))
 	}
 	for _, box := range v.r.PostForm["folder"] {
-		work := all
-		work.BoxID = box
-		work.AcrossMailboxes = !isDeletedFolder[box]
-		works = append(works, work)
-	}
-	for _, skipped := range v.r.PostForm["skipped"] {
-		box, set, _ := strings.Cut(skipped, " ")
-		if box == "" || set == "" || strings.Trim(set, "0123456789,:") != "" {
+		id, err := mailbox.ParseID(box)
+		if err != nil {
 			return nil, errNoMessage
 		}
-		work := all
-		work.BoxID = box
-		work.Keys = "UID " + set + " " + all.Keys
-		works = append(works, work)
+		chosen[id] = listed[id]
 	}
-	return works, nil
+	if len(chosen) == 0 {
+		return nil, nil
+	}
+	return chosen, nil
 }
 
 // A restoreResult adds up the reports of a restore.
 type restoreResult struct {
 	isDeletedFolder map[string]bool // by MailReport.BoxID
 
-	restored, duplicates int
-	into                 map[string]bool    // names of mailboxes
-	elsewhere            []admin.MailReport // those with messages that other mailboxes have
-	hasFolders           bool               // messages of a deleted folder were restored
-	failed               error
-	overQuota            bool
-	nameShared           bool
+	restored   int
+	into       map[string]bool // names of mailboxes
+	hasFolders bool            // messages of a deleted folder were restored
+	failed     error
+	overQuota  bool
+	nameShared bool
 }
 
 func (r *restoreResult) add(report admin.MailReport) {
 	r.restored += report.Count
-	r.duplicates += report.Duplicates
-	if len(report.Elsewhere) > 0 {
-		r.elsewhere = append(r.elsewhere, report)
-	}
 	if report.Count > 0 {
 		r.into[report.Mailbox] = true
 		r.hasFolders = r.hasFolders || r.isDeletedFolder[report.BoxID]
@@ -141,61 +125,21 @@ func (r *restoreResult) add(report admin.MailReport) {
 	}
 }
 
-// String describes the messages that were restored or skipped.
+// String describes the messages that were restored.
 func (r *restoreResult) String() string {
 	text := "Restored: " + plural(r.restored, "message")
 	if len(r.into) > 0 { // often the trash, where users would not look
 		text += ", to " + strings.Join(slices.Sorted(maps.Keys(r.into)), ", ")
 	}
 	text += "."
-	if len(r.elsewhere) > 0 {
-		text += " " + r.describeElsewhere()
-	}
-	if r.duplicates > 0 {
-		text += " Skipped: " + plural(r.duplicates, "duplicate") + ". To restore a duplicate, tick it in the list."
-	}
 	if r.hasFolders { // the store does not know whether it was shared
 		text += " Deleting a folder ends its sharing, so share it again if others need it."
 	}
 	return text
 }
 
-func (r *restoreResult) describeElsewhere() string {
-	var messages int
-	var folders []string
-	for _, report := range r.elsewhere {
-		messages += int(uidset.Count(report.Elsewhere))
-		folders = append(folders, report.FoundIn...)
-	}
-	slices.Sort(folders)
-	return "Skipped: " + plural(messages, "message") + " that the account still has, in " + firstFolders(slices.Compact(folders)) + "."
-}
-
-// firstFolders lists as many names as a sentence can hold.
-func firstFolders(names []string) string {
-	const most = 10
-	if len(names) <= most {
-		return strings.Join(names, ", ")
-	}
-	return strings.Join(names[:most], ", ") + " and " + plural(len(names)-most, "other folder")
-}
-
-// skippedFields returns the values of the field "skipped", which restores the messages that other
-// mailboxes have. A list that is too long for a form becomes one range, within which the search selects.
-func (r *restoreResult) skippedFields() (values []string) {
-	room := maxForm / 4 / len(r.elsewhere) // the browser's encoding can triple the length
-	for _, report := range r.elsewhere {
-		uids := report.Elsewhere
-		if len(uids.String()) > room {
-			uids = uidset.Cover(uids)
-		}
-		values = append(values, report.BoxID+" "+uids.String())
-	}
-	return values
-}
-
-// explainQuota names the need of the messages that works have left, and each quota that it exceeds.
-func (v *request) explainQuota(account mailbox.AccountID, works []admin.MailWork) string {
+// explainQuota names the need of the messages that a work has left, and each quota that it exceeds.
+func (v *request) explainQuota(account mailbox.AccountID, work admin.MailWork) string {
 	const unknown = "A quota has no room for them."
 	var need mailbox.QuotaUsage
 	count := func(report admin.MailReport) {
@@ -204,11 +148,9 @@ func (v *request) explainQuota(account mailbox.AccountID, works []admin.MailWork
 			need.Storage += m.Size
 		}
 	}
-	for _, work := range works {
-		work.DryRun = true
-		if err := v.o.Mail.WorkOnMail(v.r.Context(), work, count); err != nil {
-			return unknown
-		}
+	work.DryRun = true
+	if err := v.o.Mail.WorkOnMail(v.r.Context(), work, count); err != nil {
+		return unknown
 	}
 	own, shared, err := v.o.Admin.Store.AllQuotas(v.r.Context(), account)
 	if err != nil {

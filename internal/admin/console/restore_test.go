@@ -4,14 +4,10 @@ import (
 	"fmt"
 	"maps"
 	"slices"
-	"strings"
 	"testing"
 	"time"
 
-	"github.com/emersion/go-imap/v2"
-
 	"github.com/starling-mail/starling/internal/admin"
-	"github.com/starling-mail/starling/internal/format/uidset"
 	"github.com/starling-mail/starling/internal/mailstore"
 	"github.com/starling-mail/starling/mailbox"
 )
@@ -39,25 +35,6 @@ func (s *site) deleteMail(t *testing.T, subjects ...string) {
 	s.work(t, admin.MailWork{Do: admin.MailExpunge, Mailbox: "INBOX", Keys: "ALL"})
 }
 
-func TestRestoreAllSkipsDuplicates(t *testing.T) {
-	s, b := newKeepingSite(t)
-	for _, subject := range []string{"back", "marked", "trashed"} {
-		s.deliver(t, ada, "Subject: "+subject+"\n\nText.\n")
-	}
-	s.work(t, admin.MailWork{Do: admin.MailCopy, Mailbox: "INBOX", Keys: "ALL", To: "Trash", Create: true})
-	s.deleteMail(t, "twice", "twice")
-	s.work(t, admin.MailWork{Do: admin.MailCopy, Mailbox: "Trash", Keys: "NOT SUBJECT trashed", To: "INBOX"})
-	s.work(t, admin.MailWork{Do: admin.MailFlag, Mailbox: "INBOX", Keys: "SUBJECT marked", Add: []string{"Deleted"}})
-
-	b.get(deletedPath(ada)).press("Restore all").sees("Restored: 3 messages, to INBOX. Skipped: 2 duplicates.", "INBOX 2")
-	b.misses("marked", "trashed", "sharing")
-	b.get(deletedPath(ada) + "&search=twice").press("Restore all 1 found").sees("Restored: 0 messages. Skipped: 1 duplicate.")
-	b.get(deletedPath(ada) + "&search=twice").press("Restore the chosen messages").sees("Restored: 1 message, to INBOX.").misses("Skipped")
-
-	s.work(t, admin.MailWork{Do: admin.MailRestore, Keys: "ALL"}) // the command restores duplicates
-	b.get(deletedPath(ada)).sees("There is no deleted mail")
-}
-
 // file moves messages of ada as a client without MOVE does, which leaves deleted copies.
 func (s *site) file(t *testing.T, from, keys, to string) {
 	t.Helper()
@@ -79,93 +56,31 @@ func (s *site) hasMail(t *testing.T, want map[string]int) {
 	}
 }
 
-func TestRestoreAllSkipsFiledMail(t *testing.T) {
-	for search, button := range map[string]string{"": "Restore all", "mail": "Restore all 250 found"} {
-		s, b := newKeepingSite(t)
-		for i := range 249 {
-			s.deliver(t, ada, fmt.Sprintf("Subject: mail %d\n\nText.\n", i))
-		}
-		s.file(t, "INBOX", "UID 1:200", "Archive")
-		s.file(t, "INBOX", "ALL", "Work")
-		s.deleteMail(t, "lost mail")
-		carryOut(t, s, admin.SetQuota{User: ada, Limits: &mailbox.QuotaLimits{Storage: -1, Messages: 250}})
-
-		b.get(deletedPath(ada) + "&search=" + search).press(button).checkForms()
-		b.sees("Restored: 1 message, to INBOX. Skipped: 249 messages that the account still has, in Archive, Work.")
-		s.hasMail(t, map[string]int{"INBOX": 1, "Archive": 200, "Work": 49})
-
-		carryOut(t, s, admin.SetQuota{User: ada})
-		b.press("Restore these too").sees("Restored: 249 messages, to INBOX.").misses("Skipped", "these too")
-		s.hasMail(t, map[string]int{"INBOX": 250, "Archive": 200, "Work": 49})
-	}
-}
-
-// TestCopiesThatDoNotCount: mail returns if its only other copy is about to be deleted.
-func TestCopiesThatDoNotCount(t *testing.T) {
-	for _, folder := range []string{"Trash", "Junk", "Trash/Old", "Bin", "Bin/Old", "Marked"} {
-		s, b := newKeepingSite(t)
-		u, err := s.store.User(t.Context(), ada)
-		if err == nil && strings.HasPrefix(folder, "Bin") {
-			_, err = s.store.Create(t.Context(), u.Account, "Bin", []imap.MailboxAttr{imap.MailboxAttrTrash})
-		}
-		if err != nil {
-			t.Fatal(err)
-		}
-		s.deliver(t, ada, "Subject: a\n\nText.\n")
-		s.file(t, "INBOX", "ALL", folder)
-		if folder == "Marked" {
-			s.work(t, admin.MailWork{Do: admin.MailFlag, Mailbox: folder, Keys: "ALL", Add: []string{"Deleted"}})
-		}
-		b.get(deletedPath(ada)).press("Restore all").misses("Skipped")
-		s.hasMail(t, map[string]int{"INBOX": 1, folder: 1})
-	}
-}
-
-// TestIdenticalCopiesReturnOnce: and the button for the filed mail does not bring the other copies.
-func TestIdenticalCopiesReturnOnce(t *testing.T) {
+// TestOnlyLostMailIsListed: a copy in any folder counts, unless it has \Deleted.
+func TestOnlyLostMailIsListed(t *testing.T) {
 	s, b := newKeepingSite(t)
-	for _, subject := range []string{"mail thrown away", "mail filed", "mail only in the trash"} {
-		s.deliver(t, ada, "Subject: "+subject+"\n\nText.\n")
+	for _, folder := range []string{"Work", "Trash", "Marked"} {
+		s.deliver(t, ada, "Subject: for "+folder+"\n\nText.\n")
+		s.file(t, "INBOX", "ALL", folder)
 	}
-	s.work(t, admin.MailWork{Do: admin.MailMove, Mailbox: "INBOX", Keys: "SUBJECT only", To: "Trash", Create: true})
-	s.work(t, admin.MailWork{Do: admin.MailMove, Mailbox: "INBOX", Keys: "ALL", To: "Work", Create: true})
-	s.file(t, "Work", "SUBJECT thrown", "Trash")
-	s.file(t, "Work", "SUBJECT filed", "Archive")
-	s.work(t, admin.MailWork{Do: admin.MailExpunge, Mailbox: "Trash", Keys: "ALL"})
+	s.work(t, admin.MailWork{Do: admin.MailFlag, Mailbox: "Marked", Keys: "ALL", Add: []string{"Deleted"}})
+	s.deleteMail(t, "twice", "twice")
 
-	b.get(deletedPath(ada)+"&search=mail").press("Restore all 4 found").sees("Restored: 2 messages", "in Archive.", "1 duplicate")
-	s.hasMail(t, map[string]int{"Work": 1, "Trash": 1, "Archive": 1})
-	b.press("Restore these too")
-	s.hasMail(t, map[string]int{"Work": 2, "Trash": 1, "Archive": 1})
+	b.get(deletedPath(ada)).sees("INBOX 2", "3 duplicates").misses("for Work", "for Trash").checkForms()
+	b.press("Restore all").sees("Restored: 2 messages, to INBOX.", "No mail is lost")
+	b.get(deletedPath(ada)+"&copies=yes&search=work").sees("for Work", "still in Work").press("Restore all 1 found")
+	s.hasMail(t, map[string]int{"INBOX": 3, "Work": 1, "Trash": 1, "Marked": 1})
 }
 
-func TestChosenMailReturnsAlthoughFiled(t *testing.T) {
+func TestLostMailReturnsToItsLastPlace(t *testing.T) {
 	s, b := newKeepingSite(t)
 	s.deliver(t, ada, "Subject: a\n\nText.\n")
-	s.file(t, "INBOX", "ALL", "Archive")
-	b.get(deletedPath(ada)).press("Restore the chosen messages")
-	s.hasMail(t, map[string]int{"INBOX": 1, "Archive": 1})
-
-	u, err := s.store.User(t.Context(), ada)
-	if err == nil {
-		err = s.store.Delete(t.Context(), u.Account, "Archive")
-	}
-	if err != nil {
-		t.Fatal(err)
-	}
-	b.get(deletedPath(ada)).press("Restore the folder")
-	s.hasMail(t, map[string]int{"INBOX": 1, "Archive": 1})
-}
-
-func TestSkippedMailFitsIntoForm(t *testing.T) {
-	report := admin.MailReport{BoxID: "box"}
-	for uid := imap.UID(1); uid < 20_000; uid += 2 {
-		uidset.Add(&report.Elsewhere, uid)
-	}
-	var result restoreResult
-	result.add(report)
-	if got := result.skippedFields(); !slices.Equal(got, []string{"box 1:19999"}) {
-		t.Errorf("got %.100q", got)
+	s.file(t, "INBOX", "ALL", "Work")
+	s.work(t, admin.MailWork{Do: admin.MailExpunge, Mailbox: "Work", Keys: "ALL"})
+	b.get(deletedPath(ada)).misses("INBOX")
+	for range 2 {
+		s.work(t, admin.MailWork{Do: admin.MailRestore, Keys: "ALL", Lost: true})
+		s.hasMail(t, map[string]int{"Work": 1})
 	}
 }
 
@@ -198,7 +113,8 @@ func TestRestoredFolderIsNotShared(t *testing.T) {
 	if err := s.store.Delete(t.Context(), u.Account, "Team"); err != nil {
 		t.Fatal(err)
 	}
-	b.get(deletedPath(ada)).press("Restore the folder").sees("Restored: 1 message, to Team.", "share it again")
+	b.get(deletedPath(ada)).sees("without 1 duplicate").misses("Restore the folder")
+	b.get(deletedPath(ada)+"&copies=yes").press("Restore the folder").sees("Restored: 1 message, to Team.", "share it again")
 }
 
 // TestRestoreIntoSharedNamesake: the mail of a deleted folder does not go to a shared one with its name. That
@@ -306,12 +222,5 @@ func TestSubfolderOfNewFolder(t *testing.T) {
 	})
 	if len(rows) != 2 || len(rows[0].IDs) != 2 || rows[1].Name != "Tax/2026" {
 		t.Errorf("got %+v", rows)
-	}
-}
-
-func TestFirstFolders(t *testing.T) {
-	names := strings.Fields("a b c d e f g h i j k l")
-	if got, want := firstFolders(names), "a, b, c, d, e, f, g, h, i, j and 2 other folders"; got != want {
-		t.Errorf("got %q, want %q", got, want)
 	}
 }

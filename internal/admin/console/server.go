@@ -46,6 +46,8 @@ type Options struct {
 	Activity func(ctx context.Context, nodes []string) status.Activity
 	// OtherRecipients says that a login source or a backend may know addresses that the store lacks.
 	OtherRecipients bool
+	// RemovedRetention is how long a removed user can be restored.
+	RemovedRetention time.Duration
 
 	// Programs are the settings of mail programs, which users see on their page. They are not shown if
 	// IMAP has no host.

@@ -23,6 +23,7 @@ type serversPage struct {
 	Problems []status.Problem  // those of "imapd status" that concern a server
 	Search   string            // name of a user
 	Found    *admin.UserServer // the server of this user
+	IsServed bool              // a node has served this user
 	Missing  string            // names of the voters that do not answer
 	Silent   string            // names of the nodes that do not answer
 	// LacksNodes means that a node does not answer, or has dropped out of the cluster.
@@ -34,6 +35,7 @@ type serverRow struct {
 	admin.UpstreamServer
 	Overview  backendRow // empty if the overview lacks the server
 	DrainWait admin.DrainWait
+	HasCard   bool // the page names the users who wait for it, with a remedy
 }
 
 // Name returns UPSTREAM/ADDRESS.
@@ -92,6 +94,10 @@ func (v *request) servers() error {
 	if page.Search != "" {
 		page.Found, lookupErr = v.serverOf(page.Search)
 	}
+	if page.Found != nil && !page.Found.Used {
+		report, _ := v.do(admin.ReportUser{User: page.Found.User}) // after an error, the page stays in doubt
+		page.IsServed = report.Served
+	}
 	if err := asks.Wait(); err != nil {
 		return err
 	}
@@ -106,10 +112,28 @@ func (v *request) servers() error {
 		}
 	}
 	page.Problems = problemsOfBackends(summary)
+	for i := range page.Rows {
+		page.joinCards(&page.Rows[i])
+	}
 	page.Silent = strings.Join(page.Unanswered, ", ")
 	page.LacksNodes = len(v.withMissing(page.Unanswered)) > 0
 	page.Missing = strings.Join(page.Servers.Missing, ", ")
 	return v.show("servers", "Backends", page)
+}
+
+// joinCards gives a server one card for its hang: the problem of a long hang, or else its own.
+func (p *serversPage) joinCards(row *serverRow) {
+	row.HasCard = row.Hanging || row.UnansweredUsers > 0
+	if !row.Hanging {
+		return
+	}
+	symptoms := []status.Kind{status.BackendStuck, status.BackendSlow, status.BackendFull, status.BackendUnreachable}
+	p.Problems = slices.DeleteFunc(p.Problems, func(problem status.Problem) bool {
+		return problem.Subject == row.Name() && slices.Contains(symptoms, problem.Kind)
+	})
+	row.HasCard = !slices.ContainsFunc(p.Problems, func(problem status.Problem) bool {
+		return problem.Subject == row.Name() && problem.Kind == status.BackendFailing
+	})
 }
 
 func problemsOfBackends(s status.Summary) []status.Problem {
@@ -198,6 +222,19 @@ func serverSubject(v *request) (string, error) {
 		return "", refuse(mailbox.Cannot, "no backend was selected")
 	}
 	return v.field("server"), nil
+}
+
+// faultOf returns a sentence on the fault of a server that is about to get users, or "".
+func (v *request) faultOf(name string) (string, error) {
+	list, err := v.do(admin.ListServers{})
+	for _, server := range list.Servers {
+		server.State = "up" // only its health matters
+		row := serverRow{UpstreamServer: server}
+		if row.Name() == name && row.Obstacle() != "" {
+			return name + " is " + row.Obstacle() + ", so it cannot serve users properly until that is repaired.", nil
+		}
+	}
+	return "", err
 }
 
 // setServer changes the state of a server, and returns a notice that begins with done.

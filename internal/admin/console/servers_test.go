@@ -239,3 +239,29 @@ func TestProblemOfSeveralNodesHasOneBadge(t *testing.T) {
 	_, b := onTwoServers(t, failing, admin.UpstreamServer{State: "up"})
 	b.get("/servers").sees("lmtp is unreachable for n1, n2", "pop3 is unreachable for n1").misses("for n2")
 }
+
+func TestFaultyTargetHasWarning(t *testing.T) {
+	dead := admin.UpstreamServer{State: "down", Failing: []string{"n1"}}
+	_, b := onTwoServers(t, admin.UpstreamServer{State: "up"}, dead)
+	b.press("Use again").sees("pool/b:993 is unreachable")
+	b.get("/servers?user="+ada).press("Move", "server", "pool/b:993").sees("pool/b:993 is unreachable")
+
+	_, b = onTwoServers(t, admin.UpstreamServer{State: "up"}, admin.UpstreamServer{State: "down"})
+	b.press("Use again").misses("cannot serve")
+}
+
+func TestHangingServerHasOneCard(t *testing.T) {
+	stuck := status.Problem{Kind: status.BackendStuck, Subject: "pool/a:993"}
+	longHang := status.Problem{Kind: status.BackendFailing, Subject: "pool/a:993"}
+	for _, problem := range []status.Problem{stuck, longHang} {
+		report := status.Report{Backends: []status.Backend{{Name: "pool/a:993", Hanging: true}}, Problems: []status.Problem{problem}}
+		s := newSite(t, func(o *Options) {
+			o.Admin.Director = &fakePool{servers: []admin.UpstreamServer{{Upstream: "pool", Address: "a:993", State: "up", Hanging: true}}}
+			o.Nodes = func(context.Context) ([]Node, []string, error) { return []Node{{Name: "n1", Status: report}}, nil, nil }
+		})
+		b := newBrowser(t, s).logIn(root, rootPassword).get("/servers")
+		if cards := strings.Count(b.raw, "<article"); cards != 1 {
+			t.Errorf("%d cards beside %s", cards, problem.Kind)
+		}
+	}
+}

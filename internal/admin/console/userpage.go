@@ -51,7 +51,7 @@ func (v *request) searchUsers(text string) error {
 // matches a pattern.
 func (p userPage) Unconfirmed() bool {
 	r := &p.Report
-	return !p.Local && r.Backend.Upstream != "" && len(r.Connections) == 0 && len(r.ServerConnections) == 0
+	return !p.Local && r.Backend.Upstream != "" && !r.Served && len(r.Connections) == 0 && len(r.ServerConnections) == 0
 }
 
 // LocalPart returns the user's name without the domain.

@@ -137,3 +137,30 @@ func (c relayedClients) ReportUser(ctx context.Context, user string, aliases []s
 	r.Mailboxes = []admin.WatchedMailbox{{Mailbox: "INBOX", Node: "n1", Method: admin.WatchedByClient}}
 	return r, err
 }
+
+// servedName has served each user, who has left since.
+type servedName struct{ anyName }
+
+func (s servedName) ReportUser(ctx context.Context, user string, aliases []string) (admin.UserReport, error) {
+	report, err := s.anyName.ReportUser(ctx, user, aliases)
+	report.Served = true
+	return report, err
+}
+
+func TestPageOfUserWhoHasLeft(t *testing.T) {
+	s := newSite(t, func(o *Options) {
+		o.Admin.Clients = servedName{anyName{new(clients)}}
+		o.Admin.Director = &fakePool{change: func(u *admin.UserServer) { u.Used = false }}
+	})
+	b := newBrowser(t, s).logIn(root, rootPassword)
+	b.get(userPath(eve)).misses("may not exist")
+	b.get("/servers?user=" + eve).misses("may not exist")
+}
+
+func TestQuestionsNameTheirConsequences(t *testing.T) {
+	s := newSite(t, func(o *Options) { o.RemovedRetention = 3 * 24 * time.Hour })
+	b := newBrowser(t, s).logIn(root, rootPassword)
+	b.get(userPath(ada)).press("Remove").sees("can restore the user for 3 days")
+	carryOut(t, s, admin.SetDisabled{User: ada, Disabled: true})
+	b.get(userPath(ada)).press("New password").press("Generate a new password").sees("stays disabled")
+}

@@ -5,7 +5,6 @@ import (
 	"net/http"
 	"net/url"
 	"slices"
-	"strconv"
 	"sync"
 
 	"golang.org/x/sync/errgroup"
@@ -20,14 +19,11 @@ const usersPerPage = 50
 
 // usersPage is the content of the list of users.
 type usersPage struct {
-	Search     string
-	Sort       string // "", "storage" or "login"
-	Users      []userRow
-	Found      int
-	Page       int // from 1
-	Pages      int
-	Previous   int // number of the previous page; 0: none
-	Next       int
+	Search string
+	Sort   string // "", "storage" or "login"
+	Users  []userRow
+	Found  int
+	pager
 	Removed    []admin.RemovedUser // who can be restored
 	New        url.Values          // the fields for a new user, after an error or a cancelled question
 	Unanswered []string            // nodes whose Refusals are missing
@@ -59,7 +55,7 @@ func (v *request) users() error {
 		page.New = v.r.PostForm
 	}
 	has := nameSearch(page.Search)
-	page.Upstream, err = v.findUpstreamUsers(page.Search, has, all)
+	page.Upstream, err = v.findUpstreamUsers(addressIn(page.Search), has, all)
 	if err != nil {
 		return err
 	}
@@ -75,15 +71,9 @@ func (v *request) users() error {
 		return err
 	}
 	page.Found = len(found)
-	page.Pages = max(1, (len(found)+usersPerPage-1)/usersPerPage)
-	number, _ := strconv.Atoi(v.r.FormValue("page"))
-	page.Page = min(max(number, 1), page.Pages)
-	page.Previous = page.Page - 1
-	if page.Page < page.Pages {
-		page.Next = page.Page + 1
-	}
-	found = found[(page.Page-1)*usersPerPage:]
-	for _, u := range found[:min(len(found), usersPerPage)] {
+	query := url.Values{"search": {page.Search}, "sort": {page.Sort}}
+	found, page.pager = paginate(found, usersPerPage, v.r.FormValue("page"), "/users", query)
+	for _, u := range found {
 		q, err := v.quotaOf(u.Name)
 		if mailbox.KindOf(err) == mailbox.NonExistent {
 			continue // removed meanwhile

@@ -48,6 +48,8 @@ type PoolServer struct {
 	// Works means that it is in use, and neither fails nor hangs. TakesUsers means that its weight lets it get
 	// new users.
 	Works, TakesUsers bool
+	// CutOff has the users who were there through this node when it stopped answering. It must not be modified.
+	CutOff []string
 }
 
 // describeServers returns Health.Servers. d.mu is held.
@@ -58,6 +60,7 @@ func (d *Director) describeServers() map[string]PoolServer {
 			UsersWaitFor: d.usersWaitFor(s),
 			AwaitedFor:   d.awaitedFor(s),
 			Works:        d.works(s),
+			CutOff:       s.cutOff,
 			TakesUsers:   find(withoutZeroWeights(d.inUse(s.pool)), s.hash) != nil,
 		}
 		if !d.isGone(s) {

@@ -66,7 +66,8 @@ type server struct {
 	lastFailing      time.Time                        // see noteCondition; zero after returnAfter
 	othersProbed     time.Time                        // see probeOthers
 	lastDead         time.Time
-	isolated         bool // the fault is this node's: after isolatedAfter, another node still reaches the server
+	cutOff           []string // the users who were there when it died; nil while it lives
+	isolated         bool     // the fault is this node's: after isolatedAfter, another node still reaches the server
 
 	replacesInboxes bool      // according to any node
 	hangs           bool      // according to any node
@@ -196,6 +197,11 @@ func (d *Director) assess(s *server) {
 	s.replacesInboxes = replacesInboxes
 	s.condition = max(observed, peers.condition)
 
+	if !s.dead() {
+		s.cutOff = nil
+	} else if before != dead {
+		s.cutOff = d.usersOn(s)
+	}
 	d.noteCondition(s)
 	d.noteVacancy(s)
 	if !s.unreachable() {
@@ -212,6 +218,16 @@ func (d *Director) assess(s *server) {
 	if s.condition >= full && before < full {
 		d.redirectWaitingUsers(s)
 	}
+}
+
+// usersOn returns the names of the users whom this node holds on a server. d.mu is held.
+func (d *Director) usersOn(s *server) (names []string) {
+	for _, u := range d.users {
+		if u.server == s && u.connected && !u.isDomain() {
+			names = append(names, u.name)
+		}
+	}
+	return names
 }
 
 // noteCondition remembers when a server has last been dead or failing. The services of a dead server return

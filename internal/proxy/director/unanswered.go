@@ -71,7 +71,11 @@ func (d *Director) readUnanswered(s *server) {
 	unanswered := s.health.Unanswered()
 	own := newUnansweredWork()
 	for _, account := range unanswered.Accounts {
-		own.groups[d.groupOf(s.pool, account).key] = true
+		group := d.groupOf(s.pool, account)
+		if d.wasMovedFrom(group, s) {
+			s.health.ForgetLeft(account) // for the next reading
+		}
+		own.groups[group.key] = true
 		own.accounts[hashOf(s.pool, account)] = true
 	}
 	for _, account := range unanswered.Stalled {
@@ -84,6 +88,12 @@ func (d *Director) readUnanswered(s *server) {
 	}
 	s.ownWork = own
 	s.lastAnswer = unanswered.LastAnswer
+}
+
+// wasMovedFrom reports whether an administrator has given a user or domain another server than s. d.mu is held.
+func (d *Director) wasMovedFrom(group *user, s *server) bool {
+	target := cmp.Or(d.Decided(Moved+s.pool+"/"+group.name), d.chosenFor(group))
+	return target != s.id && d.serverNamed(target) != nil && d.InUse(target)
 }
 
 // sumUnanswered updates server.work. d.mu is held.

@@ -59,6 +59,7 @@ type Server struct {
 	unwatched             refusals               // those of them that had kept a session in IDLE
 	errors                map[errorKey]refusal
 	limited               refusals
+	deferred              refusals // see NoteDeferred
 	crowded               refusals // see noteCrowding and Session.Dropped
 	masterRefused         refusals
 	master                string    // see UseMaster
@@ -98,6 +99,7 @@ func newServer(m *Monitor, key serverKey) *Server {
 		errors:        map[errorKey]refusal{},
 		limited:       refusals{},
 		crowded:       refusals{},
+		deferred:      refusals{},
 		masterRefused: refusals{},
 		awaitedWork:   map[*work]func() time.Time{},
 		abandonedWork: map[work]abandonment{},

@@ -68,6 +68,13 @@ func (s *Server) HaveWorked(accounts []string) []string {
 	return slices.DeleteFunc(slices.Clone(accounts), neverWorked)
 }
 
+// HasWorked reports whether an account has had any success at a backend.
+func (m *Monitor) HasWorked(upstream, account string) bool {
+	m.mu.Lock()
+	defer m.mu.Unlock()
+	return m.workedFor(upstream, account) != 0
+}
+
 // scaleOf returns the scale for the failures of a service. monitor.mu is held while it is used.
 func (s *Server) scaleOf(name Service) scale {
 	m := s.monitor

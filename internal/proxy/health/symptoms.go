@@ -61,6 +61,8 @@ type Symptoms struct {
 	// Busy has the services that have lately had no room for an account, and not worked since. IMAP
 	// stays for a while if it has turned several accounts away, and has not just restarted.
 	Busy []Status
+	// Recipients are the accounts whose mail the server has lately not taken, or has not answered.
+	Recipients []string
 	// Limited are logins that the server has refused because the user has too many connections.
 	Limited       Refusals
 	MasterRefused Refusals
@@ -317,6 +319,7 @@ func (s *Server) Symptoms() Symptoms {
 	}
 	out.Checks = s.failedChecks(now)
 	out.Busy = s.busyServices(now)
+	out.Recipients = s.waitingRecipients(now)
 	return out
 }
 

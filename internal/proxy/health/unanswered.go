@@ -209,6 +209,19 @@ func (s *Server) ForgetAbandoned() {
 	clear(s.abandonedWork)
 }
 
+// ForgetLeft ends the abandoned work of an account if the server has answered anybody well after it. It is for
+// accounts that have left the server, so that no success of their own can follow.
+func (s *Server) ForgetLeft(account string) {
+	s.monitor.mu.Lock()
+	defer s.monitor.mu.Unlock()
+	for _, w := range [...]work{{account: account}, {account: account, isMail: true}} {
+		a, found := s.abandonedWork[w]
+		if found && !s.isStalledWork(w, time.Now()) && s.lastStorageAnswer().Sub(a.closed) >= hangsAfter {
+			delete(s.abandonedWork, w)
+		}
+	}
+}
+
 // ForgetInterrupted ends the IMAP commands of an account that were abandoned before their timeout.
 func (s *Server) ForgetInterrupted(account string) {
 	s.monitor.mu.Lock()
