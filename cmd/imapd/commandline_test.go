@@ -16,6 +16,7 @@ var flagsThatMayBeEmpty = []string{
 	"imapd mail flag --add", "imapd mail flag --remove",
 	"imapd quota set --storage", "imapd quota set --messages", "imapd quota set --mailboxes",
 	"imapd setup --mode",
+	"imapd sieve test --from",
 	"imapd user add --alias",
 }
 

@@ -212,11 +212,11 @@ func TestPasswordThatSASLCannotExpress(t *testing.T) {
 	}
 }
 
-// TestPassthroughOfLocalUser: the session goes to the server in [proxy], with the client's credentials.
+// TestPassthroughOfLocalUser: a submission goes to the server in [proxy], with the client's credentials.
 func TestPassthroughOfLocalUser(t *testing.T) {
 	p := start(t, "address = 'home'", nil)
 	p.o.Config().Upstreams[0].Users = []string{"*@far.example"}
-	p.o.Config().Proxy.POP3 = "127.0.0.1:110"
+	p.o.Config().Proxy.Submission = "127.0.0.1:587"
 	hasher, err := auth.NewHasher(auth.HashOptions{Memory: 8, Time: 1, Threads: 1})
 	must(t, err)
 	hash, err := hasher.Hash(t.Context(), "secret")
@@ -227,9 +227,9 @@ func TestPassthroughOfLocalUser(t *testing.T) {
 	must(t, err)
 
 	a := auth.New(auth.Options{Names: names(t), Users: store, Hasher: hasher, Upstreams: p.Proxy})
-	credentials := auth.Credentials{User: "ada", Password: "secret", Protocol: auth.ProtocolPOP3}
+	credentials := auth.Credentials{User: "ada", Password: "secret", Protocol: auth.ProtocolSMTP}
 	target, err := p.PassThrough(t.Context(), a, client, credentials, func(context.Context, *passthrough.Target) error { return nil })
-	if err != nil || target == nil || target.Address != "127.0.0.1:110" || string(target.Initial) != "\x00ada\x00secret" {
+	if err != nil || target == nil || target.Address != "127.0.0.1:587" || string(target.Initial) != "\x00ada\x00secret" {
 		t.Errorf("%+v, %v", target, err)
 	}
 }

@@ -286,10 +286,10 @@ func TestServersForFeatures(t *testing.T) {
 
 // TestLocalPasswordsNeedTLS: the passwords of local users leave this machine only with TLS.
 func TestLocalPasswordsNeedTLS(t *testing.T) {
-	for address, want := range map[string][2]bool{"127.0.0.1:110": {}, "localhost:110": {}, "[::1]:110": {}, "192.0.2.1:110": {true}, "pop.example.org:110": {true},
-		"starttls://localhost:110": {true}, "127.0.0.1:995": {true, true}} {
-		c := &config.Config{Proxy: config.Proxy{POP3: address}}
-		to, err := New(Options{Config: func() *config.Config { return c }}).localTarget(auth.ProtocolPOP3)
+	for address, want := range map[string][2]bool{"127.0.0.1:587": {}, "localhost:587": {}, "[::1]:587": {}, "192.0.2.1:587": {true}, "smtp.example.org:587": {true},
+		"starttls://localhost:587": {true}, "127.0.0.1:465": {true, true}} {
+		c := &config.Config{Proxy: config.Proxy{Submission: address}}
+		to, err := New(Options{Config: func() *config.Config { return c }}).localTarget(auth.ProtocolSMTP)
 		must(t, err)
 		if got := [2]bool{to.TLS != nil, to.Implicit}; got != want || to.TLS != nil && to.TLS.InsecureSkipVerify {
 			t.Errorf("%s: TLS and implicit TLS: %v, want %v", address, got, want)

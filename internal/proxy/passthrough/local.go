@@ -73,11 +73,28 @@ func (l *link) serveLocal() passEnd {
 // like those that it passes to a server.
 type localConn struct{ link *link }
 
+// tokenExpired ends a local session as it ends one of IMAP. A backend decides for its own.
+const tokenExpired frontend.Reason = "the token has expired, log in again"
+
+// patience returns how long the session may wait for its client, and the reason for its end after that.
+func (c localConn) patience() (time.Duration, frontend.Reason) {
+	autologout := c.link.server.Local.Autologout
+	expires := c.link.Login.Expires
+	if !expires.IsZero() && time.Until(expires) < autologout {
+		return time.Until(expires), tokenExpired
+	}
+	return autologout, frontend.Timeout
+}
+
 func (c localConn) Read(b []byte) (int, error) {
 	client := c.link.client
-	autologout := time.AfterFunc(c.link.server.Local.Autologout, func() { client.Leave(frontend.Timeout) })
+	patience, why := c.patience()
+	if patience <= 0 {
+		return 0, why
+	}
+	limit := time.AfterFunc(patience, func() { client.Leave(why) })
 	n, err := client.r.Read(b)
-	autologout.Stop()
+	limit.Stop()
 	if client.ctx.Err() != nil { // the data may have been in the buffer
 		return 0, context.Cause(client.ctx)
 	}

@@ -41,7 +41,8 @@ func (s echoSession) Serve(ctx context.Context, conn io.ReadWriter) error {
 	}
 }
 
-// startLocal serves POP3 by a LocalService, which cannot open the account of "broken".
+// startLocal serves POP3 by a LocalService, which cannot open the account of "broken". The login of
+// "token" expires.
 func startLocal(t *testing.T, autologout time.Duration) (*passthroughTest, func() *dialogue) {
 	service := &LocalService{Capabilities: []string{"UIDL"}, Autologout: autologout}
 	service.Open = func(_ context.Context, login auth.Login, _ netip.Addr) (LocalSession, error) {
@@ -54,6 +55,9 @@ func startLocal(t *testing.T, autologout time.Duration) (*passthroughTest, func(
 		o.Servers = func(Service) []*Target { return []*Target{{Local: service}} }
 		o.Login = func(ctx context.Context, _ Service, _ netip.Addr, c auth.Credentials, connect ConnectFunc) (*Target, error) {
 			target := &Target{Local: service, Login: auth.Login{Name: c.User}}
+			if c.User == "token" {
+				target.Login.Expires = time.Now().Add(time.Millisecond)
+			}
 			return target, connect(ctx, target)
 		}
 	})
@@ -95,6 +99,10 @@ func TestLocalSessionEnds(t *testing.T) {
 	t.Run("by autologout", func(t *testing.T) {
 		_, dial := startLocal(t, time.Millisecond)
 		dial().say(localLogin, localLoggedIn+"\n"+goodbye(frontend.Timeout))
+	})
+	t.Run("with its token", func(t *testing.T) {
+		_, dial := startLocal(t, time.Hour)
+		dial().say("USER token\nPASS secret", localLoggedIn+"\n"+goodbye(tokenExpired))
 	})
 	for _, command := range []string{"STAT", "wait"} {
 		t.Run("by a kick after "+command, func(t *testing.T) {
