@@ -165,6 +165,21 @@ func TestCapabilities(t *testing.T) {
 	}
 }
 
+// TestMaxRedirects: the capability has the limit of the interpreter.
+func TestMaxRedirects(t *testing.T) {
+	text := ""
+	for n := 1; n <= maxRedirects+1; n++ {
+		text += fmt.Sprintf(`redirect "user%d@example.com";`, n)
+		script, err := sieve.Compile(text)
+		if err == nil {
+			_, err = script.Run(sieve.Mail{Text: strings.NewReader("")})
+		}
+		if (err != nil) != (n > maxRedirects) {
+			t.Errorf("%d redirects: %v", n, err)
+		}
+	}
+}
+
 func TestEnds(t *testing.T) {
 	for input, want := range map[string]struct {
 		answer string
