@@ -92,7 +92,7 @@ func TestMinVersionOfAllListeners(t *testing.T) {
 	const keys = `
 		tls.certificates = [{ cert = "cert.pem", key = "key.pem" }]
 		console.listen = "127.0.0.1:0"
-		proxy = { pop3 = "127.0.0.1:1", submission = "127.0.0.1:1" }
+		proxy = { submission = "127.0.0.1:1" }
 		listen = [{ address = "127.0.0.1:0", protocol = "imaps" }, { address = "127.0.0.1:0", protocol = "pop3s" },
 			{ address = "127.0.0.1:0", protocol = "submissions" }]`
 	s := newTestSite(t)

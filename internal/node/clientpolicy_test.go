@@ -268,7 +268,7 @@ func TestHiddenCapabilities(t *testing.T) {
 func TestCustomGreeting(t *testing.T) {
 	t.Parallel()
 	const keys = `
-		proxy = { pop3 = "127.0.0.1:1", managesieve = "127.0.0.1:1", submission = "127.0.0.1:1" }
+		proxy = { submission = "127.0.0.1:1" }
 		upstream = [{ name = "far", address = "127.0.0.1:1", users = ["*@far.example"] }]
 		listen = [{ address = "127.0.0.1:0", protocol = "imap" }, { address = "127.0.0.1:0", protocol = "pop3" },
 			{ address = "127.0.0.1:0", protocol = "managesieve" }, { address = "127.0.0.1:0", protocol = "submission" }]`

@@ -187,7 +187,7 @@ func (c passwordCase) tables(backend loginBackend) string {
 // tryPasswords starts a node with the sources of all cases, and checks their logins.
 func tryPasswords(t *testing.T, cases []passwordCase) *testSite {
 	trusting, checking := startLoginBackend(t, true), startLoginBackend(t, false)
-	keys := "auth.throttle = false\nconsole = { listen = '127.0.0.1:0', tls = false }\n[proxy]\n" + trusting.services
+	keys := "auth.throttle = false\nconsole = { listen = '127.0.0.1:0', tls = false }\n" + fmt.Sprintf("proxy.submission = %q\n", trusting.submission)
 	var migrated strings.Builder
 	for _, c := range cases {
 		backend := trusting

@@ -50,8 +50,9 @@ func serveLines(t *testing.T, greeting string, answer func(line string) string) 
 
 // A loginBackend has the addresses of servers that only answer logins.
 type loginBackend struct {
-	imap     string
-	services string // the keys for the other protocols
+	imap       string
+	submission string
+	services   string // the keys for the other protocols
 }
 
 // startLoginBackend starts servers that accept rightPassword or, if they are trusting, any password.
@@ -92,7 +93,7 @@ func startLoginBackend(t *testing.T, trusting bool) loginBackend {
 		}
 		return "250-backend\r\n250 AUTH PLAIN"
 	})
-	return loginBackend{imap, fmt.Sprintf("pop3 = %q\nmanagesieve = %q\nsubmission = %q\n", pop3, sieve, smtp)}
+	return loginBackend{imap, smtp, fmt.Sprintf("pop3 = %q\nmanagesieve = %q\nsubmission = %q\n", pop3, sieve, smtp)}
 }
 
 // A loginDialogue is a login by PLAIN in one protocol.
