@@ -43,6 +43,7 @@ func sections(imapd string, messages int) []section {
 		{"large-postgres", largePostgres(imapd, messages)},
 		{"large-proxy", largeProxy(imapd, messages)},
 		{"everyday", everyday(imapd)},
+		{"pop3", pop3Sessions(imapd)},
 		{"disk", disk(imapd)},
 		{"downloads", downloads(imapd)},
 		{"nodes", nodes(imapd)},

@@ -41,6 +41,7 @@ type backend struct {
 // A server is a running peer.
 type server struct {
 	imap, imaps, lmtp []string // host:port of each node
+	pop3              string   // host:port; "" without POP3
 	pids              []int
 	certFile          string                      // of a Dovecot
 	log               func() string               // returns the server's output
@@ -203,6 +204,7 @@ func dovecotPeer(name string, c dovecot.Config) peer {
 			imap:     []string{d.IMAP},
 			imaps:    []string{d.IMAPS},
 			lmtp:     []string{d.LMTP},
+			pop3:     d.POP3,
 			pids:     []int{d.PID()},
 			certFile: d.CertFile,
 			closers:  []func() error{d.Close},
