@@ -31,6 +31,7 @@ type maildrop struct {
 	actor    string
 	inbox    mailstore.Info
 	messages []message // the first has the number 1
+	ahead    readAhead
 }
 
 // A loginGuard is the guarded.Guard of a session. The listing confirms the login after it has read
@@ -72,10 +73,6 @@ func openMaildrop(ctx context.Context, o Options) (*maildrop, error) {
 		}
 	}
 	return d, nil
-}
-
-func (d *maildrop) open(ctx context.Context, m *message) (mailstore.Body, error) {
-	return d.reader().Body(ctx, d.inbox.ID, m.uid)
 }
 
 // reset removes the marks of RETR and DELE.

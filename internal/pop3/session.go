@@ -57,9 +57,9 @@ type Session struct {
 	uidl uidl.Format
 	log  zerolog.Logger
 
-	w    *bufio.Writer // keeps its first error, which the next Flush returns
-	text *bufio.Reader // for messages; nil before the first
-	quit bool          // the client has sent QUIT
+	w      *bufio.Writer // keeps its first error, which the next Flush returns
+	buffer []byte        // for reading messages; nil before the first
+	quit   bool          // the client has sent QUIT
 }
 
 // Open lists the user's INBOX. The Session holds nothing that needs a release.

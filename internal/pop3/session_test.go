@@ -12,6 +12,8 @@ import (
 	"strings"
 	"testing"
 	"testing/iotest"
+	"testing/synctest"
+	"time"
 
 	"github.com/emersion/go-imap/v2"
 	"github.com/rs/zerolog"
@@ -32,6 +34,8 @@ type site struct {
 	t       testing.TB
 	inbox   mailstore.Info
 	revoked bool
+
+	bodiesOpened int
 
 	beforePage func()
 	bodyErr    error          // of the message with the UID 1
@@ -81,10 +85,17 @@ func (s *site) Page(ctx context.Context, box mailbox.ID, uids imap.UIDSet, field
 	if s.beforePage != nil {
 		s.beforePage()
 	}
-	return s.Store.Page(ctx, box, uids, fields, limit, p)
+	err := s.Store.Page(ctx, box, uids, fields, limit, p)
+	for i := range p.Rows {
+		if fields&mailstore.FieldBody != 0 {
+			p.Rows[i].Body = []byte(letter) // as the real stores do for small messages
+		}
+	}
+	return err
 }
 
 func (s *site) Body(ctx context.Context, box mailbox.ID, uid imap.UID) (mailstore.Body, error) {
+	s.bodiesOpened++
 	switch {
 	case s.bodyErr != nil && uid == 1:
 		return nil, s.bodyErr
@@ -229,6 +240,31 @@ func TestManyMessages(t *testing.T) {
 	s.expect("1")
 }
 
+func TestReadAhead(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		const count = 2 * readAheadMessages
+		s := newSite(t, count)
+		session := s.login()
+		var commands strings.Builder
+		for number := 1; number < count; number++ {
+			fmt.Fprintf(&commands, "RETR %d|", number)
+		}
+		got, _ := talk(t, session, commands.String())
+		if got != strings.Repeat("+OK 22 octets|Subject: a||..|two|.|", count-1) || s.bodiesOpened != 1 {
+			t.Errorf("%d messages were read alone, and the answers are %s", s.bodiesOpened, got)
+		}
+
+		s.flagAsDeleted(count)
+		_, err := s.Expunge(t.Context(), s.inbox.ID, imap.UIDSetNum(count))
+		s.check(err)
+		time.Sleep(2 * readAheadTime)
+		got, _ = talk(t, session, fmt.Sprintf("RETR %d|", count))
+		if !strings.HasPrefix(got, "-ERR") {
+			t.Errorf("an expunged message: %s", got)
+		}
+	})
+}
+
 func TestRevocation(t *testing.T) {
 	s := newSite(t, 1)
 	session := s.login()
@@ -367,7 +403,7 @@ func FuzzCopyLines(f *testing.F) {
 		}
 		var got bytes.Buffer
 		w := bufio.NewWriter(&got)
-		err := copyLines(w, bufio.NewReaderSize(iotest.HalfReader(strings.NewReader(text)), 16), uint64(bodyLines))
+		err := copyLines(w, iotest.DataErrReader(strings.NewReader(text)), make([]byte, 16), uint64(bodyLines))
 		w.Flush()
 		if err != nil || got.String() != want.String() {
 			t.Errorf("got %q, %v, want %q", got.String(), err, want.String())
