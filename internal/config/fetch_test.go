@@ -35,6 +35,7 @@ var mayYieldNothing = strings.Fields(`
 	listen.address listen.proxy_from listen.socket_mode
 	lmtp.trusted
 	mailboxes.default.name mailboxes.default.use
+	pop3.uidl_format
 	proxy.oauth_key_file proxy.send_proxy proxy.submission
 	push.apple_certificate push.apple_url push.gotify push.ntfy
 	quota.warning_message quota.warnings
