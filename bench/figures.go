@@ -45,6 +45,7 @@ func sections(imapd string, messages int) []section {
 		{"everyday", everyday(imapd)},
 		{"pop3", pop3Sessions(imapd)},
 		{"disk", disk(imapd)},
+		{"sieve", sieveCost(imapd)},
 		{"downloads", downloads(imapd)},
 		{"nodes", nodes(imapd)},
 		{"deliveries", deliveries(imapd)},

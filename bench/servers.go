@@ -55,7 +55,8 @@ type server struct {
 	disk   func(context.Context) (int64, error) // returns the bytes that the mail takes
 	index  func(context.Context) (int64, error) // waits for the search index, and returns its bytes; nil: there is none
 
-	importMaildir func(ctx context.Context, user, dir string) error // into INBOX; nil for nginx
+	importMaildir func(ctx context.Context, user, dir string) error  // into INBOX; nil for nginx
+	putScript     func(ctx context.Context, user, text string) error // activates a Sieve script; nil for nginx
 }
 
 func (s *server) close() error {
@@ -141,6 +142,13 @@ func starling(name, imapd string, nodes int, settings node.Settings) peer {
 			_, err := first.Run(ctx, "", "import", user, dir)
 			return err
 		}
+		s.putScript = func(ctx context.Context, user, text string) error {
+			_, err := first.Run(ctx, text, "sieve", "put", user, "main", "-")
+			if err == nil {
+				_, err = first.Run(ctx, "", "sieve", "activate", user, "main")
+			}
+			return err
+		}
 		s.restart = func(ctx context.Context) error {
 			at := slices.Index(s.pids, first.PID())
 			if err := errors.Join(first.Close(), first.Start(ctx)); err != nil {
@@ -214,6 +222,7 @@ func dovecotPeer(name string, c dovecot.Config) peer {
 			_, err := d.Doveadm(ctx, "", "import", "-u", user, "maildir:"+dir, "", "all")
 			return err
 		}
+		s.putScript = func(_ context.Context, user, text string) error { return uploadScript(d.Sieve, user, text) }
 		s.disk = func(context.Context) (int64, error) { return diskUse(d.Folder()) }
 		s.restart = func(ctx context.Context) error {
 			if err := errors.Join(d.Stop(time.Minute), d.Restart(ctx)); err != nil {

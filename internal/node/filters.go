@@ -128,6 +128,7 @@ func mtaHazards(client *mta.Client) []status.Hazard {
 		return nil
 	}
 	hazard := status.Hazard{Kind: status.MTAFailing, Subject: client.Address, Cause: failure.Err.Error(), Users: failure.Users}
+	hazard.Passing = failure.IsIsolated()
 	switch failure.Fault {
 	case mta.Unconfigured:
 		hazard.Text = "Filters want to send mail, but there is no MTA for it."

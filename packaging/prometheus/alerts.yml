@@ -95,6 +95,13 @@ groups:
         annotations:
           summary: '{{ $labels.instance }} has been deferring mail for 30 minutes: mailboxes are full, or the store or a backend is failing.'
           runbook: docs/troubleshooting.md#mail-waits-at-the-mta
+      - alert: StarlingFiltersCannotSend
+        expr: 'starling_problem{kind="mta_failing"}'
+        for: 5m
+        labels: { severity: warning, kind: mta_failing }
+        annotations:
+          summary: 'The MTA in sieve.smtp takes no redirects or vacation replies from {{ $labels.instance }}. Run "imapd status" to see its reply.'
+          runbook: docs/troubleshooting.md#filters-cannot-send-mail
       - alert: StarlingStageDown
         expr: 'starling_problem{kind="stage_down"}'
         for: 2m

@@ -31,8 +31,15 @@ type Failure struct {
 	Err   *Error
 	At    time.Time
 	Users []string // some of those whose mail has failed since the MTA last worked
+	Count int      // of the errors since then
 
 	domain string // of the recipient to whom the MTA has refused to relay
+}
+
+// IsIsolated reports whether the content of a few mails may be the whole cause, as with redirected spam.
+func (f Failure) IsIsolated() bool {
+	const repeated = 3
+	return f.Fault == Refusing && f.Err.Step == stepText && f.Err.Permanent() && f.Count < repeated
 }
 
 // Failure returns the reason why the MTA seems not to work, if there is one.
@@ -66,11 +73,12 @@ func (h *health) failed(err *Error, to, user string) {
 	}
 	h.mu.Lock()
 	defer h.mu.Unlock()
-	users := h.current().Users
+	earlier := h.current()
+	users := earlier.Users
 	if len(users) < maxUsers && !slices.Contains(users, user) {
 		users = append(users, user)
 	}
-	h.last = Failure{Fault: fault, Err: err, At: time.Now(), Users: users}
+	h.last = Failure{Fault: fault, Err: err, At: time.Now(), Users: users, Count: earlier.Count + 1}
 	if fault == Untrusted {
 		h.last.domain = domainOf(to)
 	}
