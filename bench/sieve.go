@@ -13,7 +13,7 @@ import (
 
 const (
 	// filteredMails are enough for the kernel's ticks of 10 ms.
-	filteredMails = 1000
+	filteredMails = 500
 	// filteredMailbox gets the mail from the last rule of a script.
 	filteredMailbox = "Filtered"
 )

@@ -60,7 +60,7 @@ func (d *delivery) redirect(ctx context.Context, addresses []string, copies []si
 
 	waiting, stopWaiting := d.mtaContext(ctx)
 	defer stopWaiting()
-	envelope := mta.Envelope{From: m.trace.forwardedSender(), To: paths(addresses), UTF8: m.trace.utf8, User: d.to.User.Name}
+	envelope := mta.Envelope{From: m.trace.forwardedSender(), To: addresses, UTF8: m.trace.utf8, User: d.to.User.Name}
 	tx := d.srv.o.Filters.MTA.Begin(waiting, &m.mtaTime, envelope)
 	defer tx.Close()
 	for _, refusal := range tx.Refused {
@@ -191,20 +191,4 @@ func (m *mail) mayWait() bool {
 	_, date, _ := strings.CutLast(received[0], ";")
 	age := time.Since(message.ParseDate(strings.TrimSpace(date))) // an unreadable date is very old
 	return age.Abs() < maxDeferral
-}
-
-// paths formats the addresses of a script, whose local parts may have quotes already.
-func paths(addresses []string) []string {
-	formatted := make([]string, len(addresses))
-	for i, address := range addresses {
-		formatted[i] = path(unquoted(address))
-	}
-	return formatted
-}
-
-func unquoted(address string) string {
-	if strings.HasPrefix(address, `"`) {
-		return unquote(address)
-	}
-	return address
 }

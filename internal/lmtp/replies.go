@@ -106,7 +106,7 @@ func (d *delivery) vacationReply(ctx context.Context, v *sieve.Vacation) ([]byte
 }
 
 func (d *delivery) sendNotification(ctx context.Context, n sieve.Notification) {
-	to := paths(slices.Concat(n.To, n.Cc))
+	to := slices.Concat(n.To, n.Cc)
 	logUnsent := func(reason error, to ...string) {
 		d.log(levelOfUnsent(reason)).Err(reason).Strs("to", to).Msg("no notification")
 	}

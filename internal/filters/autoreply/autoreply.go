@@ -17,7 +17,7 @@ import (
 // A Delivery is a mail that has arrived, with its recipient. Addresses have no quotes or angle brackets.
 type Delivery struct {
 	Header []byte
-	Sender string // of the envelope
+	Sender string // of the envelope; it has no control characters
 	// Own has the addresses of the user, the preferred one first. There is at least one.
 	Own        []string
 	Separators string // between the user and the detail of an address
@@ -63,7 +63,7 @@ func (d Delivery) checkPersonal() error {
 }
 
 func isProgram(address string) bool {
-	local, _, _ := strings.CutLast(strings.ToLower(address), "@")
+	local, _, _ := strings.Cut(strings.ToLower(address), "@")
 	local, _, _ = strings.Cut(local, "+")
 	hasSuffix := func(suffix string) bool { return strings.HasSuffix(local, suffix) }
 	return slices.Contains(programNames, local) || strings.HasPrefix(local, "owner-") || slices.ContainsFunc(programSuffixes, hasSuffix)

@@ -21,8 +21,8 @@ func Notification(d Delivery, n sieve.Notification) ([]byte, error) {
 	}
 	var w writer
 	w.begin(d, d.from(n.From, d.Own[0]))
-	w.addresses("To", n.To...)
-	w.addresses("Cc", n.Cc...)
+	w.addresses("To", n.To)
+	w.addresses("Cc", n.Cc)
 	w.subject(cmp.Or(n.Subject, d.subject(), "(no subject)"))
 	owner := strings.NewReplacer(`"`, `\"`, `\`, `\\`).Replace(d.Own[0])
 	w.field("Auto-Submitted", `auto-notified; owner-email="`+owner+`"`) // RFC 5436 §2.7.1

@@ -3,6 +3,7 @@ package autoreply
 import (
 	"cmp"
 	"errors"
+	"net/mail"
 	"slices"
 	"strings"
 
@@ -39,7 +40,7 @@ func Vacation(d Delivery, v *sieve.Vacation) ([]byte, error) {
 
 	var w writer
 	w.begin(d, d.from(v.From, cmp.Or(d.find(d.Own, named), d.Own[0])))
-	w.addresses("To", d.Sender)
+	w.field("To", (&mail.Address{Address: d.Sender}).String())
 	w.subject(cmp.Or(v.Subject, "Auto: "+cmp.Or(d.subject(), "(no subject)"))) // RFC 5230 §5.3
 	w.references(d)
 	w.field("Auto-Submitted", "auto-replied") // RFC 3834 §3.1.7

@@ -42,14 +42,10 @@ func (w *writer) begin(d Delivery, from *mail.Address) {
 	w.field("MIME-Version", "1.0")
 }
 
-// addresses writes nothing for an empty list.
-func (w *writer) addresses(name string, list ...string) {
-	var formatted []string
-	for _, address := range list {
-		formatted = append(formatted, (&mail.Address{Address: oneLine(address, maxAddress)}).String())
-	}
-	if len(formatted) > 0 {
-		w.field(name, strings.Join(formatted, ","+fold))
+// addresses writes those that package sieve has checked and quoted, or nothing for an empty list.
+func (w *writer) addresses(name string, list []string) {
+	if len(list) > 0 {
+		w.field(name, "<"+strings.Join(list, ">,"+fold+"<")+">")
 	}
 }
 

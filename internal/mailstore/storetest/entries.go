@@ -44,6 +44,11 @@ func RunEntries(t *testing.T, open func(t *testing.T, o Options) mailstore.Store
 	list, err := s.EntriesOf(f.ctx, "count", a)
 	f.must(err)
 	f.equal("entries", list, []mailstore.Entry{{Kind: "count", Account: a, Value: []byte("xxxxxxxxxxxxxxxxxxxx")}})
+	for key, want := range map[string]string{"007": "v", "7": "", "\xff": ""} {
+		value, err := s.EntryValue(f.ctx, "many", a, key)
+		f.must(err)
+		f.equal("value of "+key, string(value), want)
+	}
 	n := 0
 	for e, err := range s.EachEntry(f.ctx, "many") {
 		f.must(err)

@@ -84,6 +84,8 @@ func run(t *testing.T, without map[string]string, events bool, open func(t *test
 		{name: "adopt uids", test: testAdoptUIDs},
 		{name: "raise modseq", test: testRaiseModSeq},
 		{name: "annotations", test: testAnnotations},
+		{name: "annotations", test: testChangeAnnotations},
+		{name: "annotations", test: testFilterDigest},
 		{name: "URL keys", test: testURLKeys},
 
 		{name: "append", test: testAppend},
