@@ -49,7 +49,7 @@ func TestDestinations(t *testing.T) {
 
 func TestEachFlagNeedsItsRight(t *testing.T) {
 	for letters, want := range map[string]string{
-		"lrswt": `INBOX[\Seen \Flagged \Deleted x]`,
+		"lrswt": `INBOX[\Flagged \Deleted \Seen x]`,
 		"p":     "Sales",
 		"is":    `Sales[\Seen]`,
 		"it":    `Sales[\Deleted]`,

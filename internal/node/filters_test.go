@@ -131,7 +131,7 @@ func TestFilterIntoSharedMailbox(t *testing.T) {
 	s.wantActions(filteredUser, "store INBOX")
 	grant := mailbox.RightsChange{Mailbox: inbox.ID, Owner: bob.Account, To: mailbox.Grantee{User: ann.Account}}
 	grant.Add = mailbox.RightLookup | mailbox.RightPost
-	s.must(s.local.ChangeRights(t.Context(), []mailbox.RightsChange{grant}))
+	s.must(s.local.ChangeRights(t.Context(), grant))
 	s.must(s.sharing.Refresh(t.Context()))
 	s.wantActions(filteredUser, "store Other Users/bob@example.org/INBOX")
 	s.stop()
