@@ -2,9 +2,12 @@ package main
 
 import (
 	"bufio"
+	"cmp"
 	"context"
 	"encoding/base64"
+	"errors"
 	"fmt"
+	"io"
 	"net"
 	"strings"
 
@@ -117,16 +120,32 @@ func uploadScript(address, user, text string) error {
 	}
 	defer conn.Close()
 	credentials := base64.StdEncoding.EncodeToString([]byte("\x00" + user + "\x00" + password))
-	_, err = fmt.Fprintf(conn, "AUTHENTICATE \"PLAIN\" %q\r\nPUTSCRIPT \"main\" {%d+}\r\n%s\r\nSETACTIVE \"main\"\r\nLOGOUT\r\n",
-		credentials, len(text), text)
-	if err != nil {
-		return err
-	}
 	lines := bufio.NewScanner(conn)
-	for lines.Scan() {
-		if strings.HasPrefix(lines.Text(), "NO") || strings.HasPrefix(lines.Text(), "BYE") {
-			return fmt.Errorf("ManageSieve: %s", lines.Text())
+	for _, command := range []string{
+		"", // the greeting
+		fmt.Sprintf("AUTHENTICATE \"PLAIN\" %q\r\n", credentials),
+		fmt.Sprintf("PUTSCRIPT \"main\" {%d+}\r\n%s\r\n", len(text), text),
+		"SETACTIVE \"main\"\r\n",
+	} {
+		_, err := io.WriteString(conn, command)
+		if err == nil {
+			err = awaitSieveOK(lines)
+		}
+		if err != nil {
+			return fmt.Errorf("ManageSieve: %w", err)
 		}
 	}
-	return lines.Err()
+	return nil
+}
+
+func awaitSieveOK(lines *bufio.Scanner) error {
+	for lines.Scan() {
+		switch word, _, _ := strings.Cut(lines.Text(), " "); word {
+		case "OK":
+			return nil
+		case "NO", "BYE":
+			return errors.New(lines.Text())
+		}
+	}
+	return cmp.Or(lines.Err(), io.ErrUnexpectedEOF)
 }

@@ -56,7 +56,14 @@ type Plan struct {
 	sieve.Result
 	// Faults has an error for each script that has failed, and has therefore kept the mail.
 	Faults []error
+
+	// siteCopies is the number of Copies that the site's rules have made besides keeping the mail.
+	siteCopies int
 }
+
+// ReliesOnRedirects reports whether the user must keep the mail unless its redirects succeed. A copy for
+// the site, such as one in an archive, is no substitute.
+func (p Plan) ReliesOnRedirects() bool { return len(p.Redirects) > 0 && len(p.Copies) == p.siteCopies }
 
 // Run runs the site's rules. If they keep the mail, the active script of the recipient decides what that
 // means. Run sets m.Host. Its errors are those of the store.
@@ -131,6 +138,7 @@ func (site Plan) replaceKeep(kept int, own Plan) Plan {
 		own.Copies[i].Flags = slices.Concat(own.Copies[i].Flags, site.Copies[kept].Flags)
 	}
 	own.Copies = slices.Concat(own.Copies, site.Copies[:kept], site.Copies[kept+1:])
+	own.siteCopies = len(site.Copies) - 1
 	for _, to := range site.Redirects {
 		if !slices.ContainsFunc(own.Redirects, func(other string) bool { return strings.EqualFold(other, to) }) {
 			own.Redirects = append(own.Redirects, to)

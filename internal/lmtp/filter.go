@@ -80,7 +80,7 @@ func (d *delivery) run(ctx context.Context) error {
 	for _, fault := range plan.Faults {
 		d.log(zerolog.InfoLevel).Err(fault).Msg("filter failed")
 	}
-	return d.carryOut(ctx, plan.Result)
+	return d.carryOut(ctx, plan)
 }
 
 // plan runs the filters.
@@ -105,8 +105,8 @@ func (d *delivery) plan(ctx context.Context) (filters.Plan, error) {
 		return filters.Plan{}, storeFailure(err)
 	}
 	// Without a sender, nobody would learn that a redirect of Deliver has bounced.
-	if len(plan.Redirects) > 0 && len(plan.Copies) == 0 && !d.to.isRemote && m.trace.from == "" {
-		plan.Copies = keepOnly()
+	if plan.ReliesOnRedirects() && !d.to.isRemote && m.trace.from == "" {
+		plan = keptInstead(plan)
 	}
 	return plan, nil
 }
@@ -117,6 +117,14 @@ func storeFailure(err error) error {
 }
 
 func keepOnly() []sieve.Copy { return []sieve.Copy{{}} }
+
+// keptInstead returns a plan in which the user has a copy even if the redirects fail.
+func keptInstead(plan filters.Plan) filters.Plan {
+	if plan.ReliesOnRedirects() {
+		plan.Copies = append(keepOnly(), plan.Copies...)
+	}
+	return plan
+}
 
 // readHeader sets m.header.
 func (m *mail) readHeader() error {
@@ -154,8 +162,9 @@ func headerSize(start []byte) int {
 
 // carryOut takes the steps in an order that lets the sender repeat a deferred mail: after an error, nothing
 // is stored, sent or recorded (docs/internals/design/sieve.md).
-func (d *delivery) carryOut(ctx context.Context, actions sieve.Result) error {
+func (d *delivery) carryOut(ctx context.Context, actions filters.Plan) error {
 	if actions.Rejection != nil {
+		d.log(zerolog.InfoLevel).Msg("mail rejected by a filter")
 		return rejection(*actions.Rejection)
 	}
 	sends := len(actions.Redirects) > 0 || len(actions.Notifications) > 0 || actions.Vacation != nil
@@ -168,7 +177,7 @@ func (d *delivery) carryOut(ctx context.Context, actions sieve.Result) error {
 	var err error
 	switch {
 	case len(actions.Redirects) > 0:
-		err = d.redirect(ctx, actions.Redirects, actions.Copies)
+		err = d.redirect(ctx, actions)
 	case len(actions.Copies) > 0:
 		err = d.store(ctx, actions.Copies)
 	default:

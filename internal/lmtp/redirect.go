@@ -41,17 +41,17 @@ func (l loop) Error() string { return string(l) }
 
 const errRedirectedBefore loop = "the user has redirected this mail already"
 
-// redirect sends the mail to some addresses, and stores its copies. If an address does not get it, the mail is
-// kept or deferred.
-func (d *delivery) redirect(ctx context.Context, addresses []string, copies []sieve.Copy) error {
-	m := d.mail
+// redirect carries out the redirects and copies of a plan. If an address does not get the mail, it is kept
+// or deferred.
+func (d *delivery) redirect(ctx context.Context, plan filters.Plan) error {
+	m, addresses := d.mail, plan.Redirects
 	key, err := m.redirectKey(addresses)
 	if err != nil {
 		return storeFailure(err)
 	}
 	release, err := d.beginRedirect(ctx, key)
 	if _, isLoop := err.(loop); isLoop {
-		return d.keepInstead(ctx, copies, addresses, err)
+		return d.storeInstead(ctx, keptInstead(plan).Copies, addresses, err)
 	}
 	if err != nil {
 		return storeFailure(err)
@@ -69,12 +69,12 @@ func (d *delivery) redirect(ctx context.Context, addresses []string, copies []si
 		}
 	}
 
-	if len(tx.Refused) > 0 && len(copies) == 0 {
-		copies = keepOnly()
+	if len(tx.Refused) > 0 {
+		plan = keptInstead(plan)
 	}
-	isStored := len(copies) > 0
+	isStored := len(plan.Copies) > 0
 	if isStored {
-		err = d.store(ctx, copies)
+		err = d.store(ctx, plan.Copies)
 		if err != nil {
 			return err
 		}
@@ -90,24 +90,22 @@ func (d *delivery) redirect(ctx context.Context, addresses []string, copies []si
 	failure := tx.Send(waiting, io.MultiReader(strings.NewReader(fields), m.spool.Reader()))
 	switch {
 	case failure == nil:
-		d.log(zerolog.InfoLevel).Strs("to", tx.Accepted).Bool("kept", isStored).Msg("mail redirected")
+		d.log(zerolog.InfoLevel).Strs("to", tx.Accepted).Bool("kept", !plan.ReliesOnRedirects()).Msg("mail redirected")
 		d.record(ctx, sieve.Seen{Key: key, For: redirectMemory})
 		return nil
-	case isStored:
+	case !plan.ReliesOnRedirects():
 		d.logKept(tx.Accepted, failure)
 		return nil
-	case failure.Deferred() && m.mayWait():
+	case !isStored && failure.Deferred() && m.mayWait():
 		return deferral(strings.Join(tx.Accepted, ", "), failure)
 	}
 	// Without a reply, the MTA may have the mail, and would get it again with each attempt.
-	return d.keepInstead(ctx, nil, tx.Accepted, failure)
+	// If the user's copy fails, a second one for the site is the lesser harm.
+	return d.storeInstead(ctx, keepOnly(), tx.Accepted, failure)
 }
 
-// keepInstead stores the copies, or else keeps the mail.
-func (d *delivery) keepInstead(ctx context.Context, copies []sieve.Copy, addresses []string, reason error) error {
-	if len(copies) == 0 {
-		copies = keepOnly()
-	}
+// storeInstead stores copies of a mail that some addresses do not get.
+func (d *delivery) storeInstead(ctx context.Context, copies []sieve.Copy, addresses []string, reason error) error {
 	err := d.store(ctx, copies)
 	if err == nil {
 		d.logKept(addresses, reason)

@@ -3,12 +3,15 @@ package lmtp
 import (
 	"context"
 	"fmt"
+	"os"
+	"path/filepath"
 	"strings"
 	"sync"
 	"testing"
 	"testing/synctest"
 	"time"
 
+	"github.com/starling-mail/starling/internal/filters"
 	"github.com/starling-mail/starling/internal/testsupport/smtpsink"
 )
 
@@ -76,6 +79,20 @@ func TestOneOfTwoAddressesFails(t *testing.T) {
 		s.script(`redirect "bob@example.com";` + redirectOnly)
 		s.sink.Reply("bob@example.com", c.reply)
 		s.want(c, s.outcome(s.node(), letter(c.header)), c.want)
+	}
+}
+
+func TestSitesCopyIsNoneOfTheUsers(t *testing.T) {
+	rules := filepath.Join(t.TempDir(), "before.sieve")
+	err := os.WriteFile(rules, []byte(`require ["fileinto", "copy"]; fileinto :copy `+sales+`;`), 0o600)
+	for step, want := range map[string]string{"none": "250|Sales|" + annAtHome, annAtHome: "250|INBOX Sales|", smtpsink.Dot: "250|INBOX Sales|"} {
+		s := newFilterSite(t)
+		s.must(err)
+		s.script(redirectOnly)
+		s.sink.Reply(step, "554 5.7.1 never")
+		node := s.node()
+		node.o.Filters.Runner.SetSiteRules(filters.ReadSiteRules(rules, true))
+		s.want(step, s.outcome(node, letter("")), want)
 	}
 }
 

@@ -65,8 +65,8 @@ func (s *simulation) simulate(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
-	if len(plan.Copies) == 0 && len(plan.Redirects) > 0 && !isRedirected {
-		plan.Copies = keepOnly()
+	if !isRedirected {
+		plan = keptInstead(plan)
 	}
 	if plan.Vacation != nil {
 		_, obstacle := s.vacationReply(ctx, plan.Vacation)

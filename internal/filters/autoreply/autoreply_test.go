@@ -170,7 +170,7 @@ func FuzzTextStaysText(f *testing.F) {
 		if got := fields(m); !slices.Equal(got, want) {
 			t.Errorf("fields %q, want %q", got, want)
 		}
-		if got := subjectOf(t, m); got != strings.TrimSpace(oneLine("x"+text, maxSubject)) && got != oneLine("x"+text, maxSubject) {
+		if got := subjectOf(t, m); got != strings.TrimSpace(oneLine("x"+text, maxSubject)) && got != oneLine("x"+text, maxSubject) { // a parser trims plain text
 			t.Errorf("subject %q", got)
 		}
 		for line := range strings.SplitSeq(string(reply), "\r\n") {

@@ -2,9 +2,11 @@ package storetest
 
 import (
 	"bytes"
+	"crypto/rand"
 	"errors"
 	"strconv"
 	"sync"
+	"testing"
 
 	"github.com/starling-mail/starling/internal/mailstore"
 	"github.com/starling-mail/starling/mailbox"
@@ -66,4 +68,25 @@ func testChangeAnnotations(f *fixture) {
 	list, err := f.store.Annotations(f.ctx, a)
 	f.must(err)
 	f.equal("number of annotations", len(list), writers)
+}
+
+// BenchmarkRecipient shows whether large scripts slow down the search for a recipient.
+func BenchmarkRecipient(b *testing.B, store mailstore.Store) {
+	for _, size := range []int{0, 940 << 10} {
+		name := strconv.Itoa(size)
+		u, err := store.AddUser(b.Context(), mailbox.User{Name: name}, nil)
+		if err == nil && size > 0 {
+			text := make([]byte, size)
+			rand.Read(text) // which no database can compress
+			err = store.Annotate(b.Context(), u.Account, []mailbox.Annotation{{Name: mailbox.SievePrefix + "script/61", Value: text}})
+		}
+		b.Run("scripts="+name, func(b *testing.B) {
+			for err == nil && b.Loop() {
+				_, err = store.Recipient(b.Context(), name)
+			}
+			if err != nil {
+				b.Fatal(err)
+			}
+		})
+	}
 }
