@@ -5,8 +5,8 @@ type Sieve struct {
 	// The MTA that takes redirects, vacation replies and notifications, as `host:port`. It must relay
 	// mail from this node without AUTH and TLS. Without this setting, a script that sends mail cannot
 	// be saved, and an existing one keeps the mail.
-	SMTP string `toml:"smtp"`
+	SMTP string `toml:"smtp" empty:"widens"`
 	// A file with the site's rules, which run before each user's script. The user's script runs only
 	// if they keep the mail. A reload reads the file again.
-	Before string `toml:"before" path:"yes" reload:"yes"`
+	Before string `toml:"before" path:"yes" reload:"yes" empty:"widens"`
 }

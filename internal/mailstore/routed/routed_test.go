@@ -51,6 +51,7 @@ func (f *far) Close() error {
 type whole struct {
 	mailstore.Served
 	mailstore.Entries
+	mailstore.EntryReader
 	mailstore.Operation
 	storetest.Maintainer
 }
@@ -67,7 +68,7 @@ func TestContract(t *testing.T) {
 				t.Error(err)
 			}
 		})
-		return whole{routed.New(s, &far{Store: mailstore.Empty{}}), s, s, s}
+		return whole{routed.New(s, &far{Store: mailstore.Empty{}}), s, s, s, s}
 	}, storetest.Simple()...)
 }
 

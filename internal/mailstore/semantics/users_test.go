@@ -2,6 +2,7 @@ package semantics
 
 import (
 	"reflect"
+	"strings"
 	"testing"
 	"time"
 
@@ -15,7 +16,8 @@ func TestOwnerFormat(t *testing.T) {
 		Disabled: true, Admin: true, Created: time.Date(2026, 1, 2, 3, 4, 5, 0, time.UTC)}, Quotas: []string{"staff"}}
 	const text = `{"User":{"Name":"ada@example.org","Account":[1,2,0,0,0,0,0,0,0,0,0,0,0,0,0,0],"Password":"hash","Aliases":["a@example.org"],"Disabled":true,"Admin":true,` +
 		`"Created":"2026-01-02T03:04:05Z","AppPasswords":null,"Agent":null},"Quotas":["staff"]}`
-	if got, err := want.Format(); err != nil || got != text {
+	const dropped = `,"Agent":null` // earlier versions have written it
+	if got, err := want.Format(); err != nil || got != strings.Replace(text, dropped, "", 1) {
 		t.Errorf("%s, %v", got, err)
 	}
 	if got, err := ParseOwner(text); err != nil || !reflect.DeepEqual(got, want) {
