@@ -93,6 +93,8 @@ func TestAppPasswords(t *testing.T) {
 		"no name":       {second(s.AddAppPassword(t.Context(), "alice", mailbox.AppPassword{Name: " "})), mailbox.Cannot},
 		"dots":          {second(s.AddAppPassword(t.Context(), "alice", mailbox.AppPassword{Name: ".."})), mailbox.Cannot},
 		"a path":        {second(s.AddAppPassword(t.Context(), "alice", mailbox.AppPassword{Name: " ./../ "})), mailbox.Cannot},
+		"the lock":      {second(s.AddAppPassword(t.Context(), "alice", mailbox.AppPassword{Name: "../lock"})), mailbox.Cannot},
+		"a slash":       {second(s.AddAppPassword(t.Context(), "alice", mailbox.AppPassword{Name: "Laptop/Mutt"})), mailbox.Cannot},
 		"taken":         {second(s.AddAppPassword(t.Context(), "alice", mailbox.AppPassword{Name: "Printer"})), mailbox.AlreadyExists},
 		"bad protocol":  {second(s.AddAppPassword(t.Context(), "alice", mailbox.AppPassword{Name: "x", Protocols: []string{"pop3"}})), mailbox.Cannot},
 		"read and send": {second(s.AddAppPassword(t.Context(), "alice", mailbox.AppPassword{Name: "x", Protocols: []string{ProtocolIMAPRead, ProtocolSMTP}})), mailbox.Cannot},
@@ -188,5 +190,24 @@ func TestRenameDomain(t *testing.T) {
 		if _, err := s.RenameDomain(t.Context(), from, "@example.info", false, false); mailbox.KindOf(err) != want {
 			t.Errorf("%s: %v", from, err)
 		}
+	}
+}
+
+// TestAppPasswordWithSlash: a name from an earlier release still works, and can be revoked.
+func TestAppPasswordWithSlash(t *testing.T) {
+	s := newTestServer(t, func(o *Options) { o.Throttle.Disabled = true })
+	password, hash := AppPasswordFrom("some secret")
+	old := mailbox.AppPassword{Name: "Laptop/Mutt", Hash: hash}
+	if err := s.store.UpdateUser(t.Context(), s.alice.Name, mailbox.UserChange{AddAppPassword: &old}); err != nil {
+		t.Fatal(err)
+	}
+	if err := s.login(t, password); err != nil {
+		t.Error(err)
+	}
+	if err := s.RevokeAppPassword(t.Context(), "alice", old.Name); err != nil {
+		t.Fatal(err)
+	}
+	if err := s.login(t, password); !errors.Is(err, ErrCredentials) {
+		t.Errorf("after the revocation: %v", err)
 	}
 }
