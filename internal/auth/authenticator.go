@@ -71,6 +71,9 @@ type Options struct {
 	Used func(user string, use mailbox.AppPasswordUse)
 	// Sources verify the passwords of users who have none in the store; nil if there are none.
 	Sources Sources
+	// IsPublic reports whether the account with this name has public mailboxes and no password. No
+	// source, token or certificate opens it. Nil: there is no such account.
+	IsPublic func(ctx context.Context, name string) (bool, error)
 	// Gate lets the logins of a user wait during a migration; may be nil.
 	Gate *gate.Gate
 	// Log gets one line for each failure, in the format of docs/reference/logs.md.

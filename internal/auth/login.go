@@ -87,6 +87,17 @@ func (l Login) byAppPassword(p mailbox.AppPassword) Login {
 // to a stored user of the same name, with another account.
 func (l *Login) Bridged() bool { return l.OnBackend && l.Method == ByAppPassword }
 
+// isExternal reports whether the login relies on a source, an OAuth provider or a CA for the user's name.
+func (l *Login) isExternal() bool {
+	switch l.Method {
+	case BySource, ByToken, ByCertificate:
+		return true
+	case ByAppPassword:
+		return l.AppPassword.SourceHash != "" // made in the console, with the password of a source
+	}
+	return false
+}
+
 // AppPasswordName returns the name of AppPassword, or "".
 func (l *Login) AppPasswordName() string {
 	if l.AppPassword == nil {

@@ -138,10 +138,29 @@ func (a *Authenticator) verifyCredentials(ctx context.Context, r request) (Login
 		r.name = nameInStore
 	}
 	l, err := a.verifyLocalUser(ctx, r)
-	if err == nil && a.hasOAuthBridge(l.Name) { // reached by an alias or a token, but the mail is not here
+	if err != nil {
+		return Login{}, err
+	}
+	if a.hasOAuthBridge(l.Name) { // reached by an alias or a token, but the mail is not here
 		return Login{}, a.refuseAfterDummyHash(ctx, r.Password, reasonNoAppPassword)
 	}
-	return l, err
+	if err := a.refusePublicAccount(ctx, r, l); err != nil {
+		return Login{}, err
+	}
+	return l, nil
+}
+
+// refusePublicAccount returns an error if a login would open the account of the public mailboxes only
+// because somebody outside the store has the same name. It also checks logins from the cache.
+func (a *Authenticator) refusePublicAccount(ctx context.Context, r request, l Login) error {
+	if a.o.IsPublic == nil || !l.isExternal() {
+		return nil
+	}
+	public, err := a.o.IsPublic(ctx, l.Name)
+	if err != nil || !public {
+		return err
+	}
+	return a.refuseAfterDummyHash(ctx, r.Password, "public-mailboxes")
 }
 
 // verifyBackendUser checks the credentials of a user whose mail is on a backend.

@@ -23,6 +23,7 @@ func (n *Node) newAuthenticator(c *config.Config, tokens auth.Tokens) *auth.Auth
 		SaltKey:    n.saltKey,
 		AdminLogin: c.Auth.AdminLogin,
 		Used:       n.uses.record,
+		IsPublic:   n.isPublic,
 		Gate:       n.gate,
 		Log:        n.log,
 	}

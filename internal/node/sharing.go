@@ -31,6 +31,11 @@ func (n *storeStage) watchRights(c *config.Config) *sharing.Watcher {
 	return rights
 }
 
+// isPublic is auth.Options.IsPublic. It asks the store, because the rights also exist while sharing is off.
+func (n *Node) isPublic(ctx context.Context, name string) (bool, error) {
+	return sharing.IsPublic(ctx, n.local, name)
+}
+
 // mayPost reports whether a mailbox accepts mail sent to its own address, such as
 // shared+Sales@example.org. For mailboxes under "Shared/", everybody needs the right p (RFC 4314
 // §2.1). All other mailboxes accept such mail.
