@@ -113,6 +113,7 @@ func (p Provisioner) checkSpelling(ctx context.Context, name string) error {
 
 // checkAvailable returns an error unless a program may give a normalised name to a user. The address
 // ann+bank@example.org also counts as ann@example.org, because it would take a part of that mail.
+// Without a default domain, both also count as ann.
 func (p Provisioner) checkAvailable(ctx context.Context, u mailbox.User, name string) error {
 	forms, err := p.s.Names.Recipients(name)
 	if err != nil {
@@ -120,11 +121,18 @@ func (p Provisioner) checkAvailable(ctx context.Context, u mailbox.User, name st
 	}
 	for _, form := range forms {
 		isOwn := form.Name != name && slices.Contains(namesOf(u), form.Name)
-		if isOwn || mailbox.DomainQuota(form.Name) != mailbox.DomainQuota(name) {
+		if isOwn {
 			continue
 		}
 		if err := p.checkUntaken(ctx, u, form.Name); err != nil {
 			return err
+		}
+		if mailbox.DomainQuota(form.Name) != mailbox.DomainQuota(name) {
+			// A backend with users = ["*"] has all names without a domain, but does not get this mail.
+			if err := p.checkNotListed(ctx, form.Name); err != nil {
+				return err
+			}
+			continue
 		}
 		if err := p.checkPlace(ctx, form.Name, onlyLocal); err != nil {
 			return err
@@ -187,6 +195,20 @@ func (p Provisioner) checkNoSource(ctx context.Context, name string) error {
 		return err
 	}
 	return &CodedError{CodeManagedElsewhere, "a login source may have the user " + name}
+}
+
+// checkNotListed is like checkNoSource, but ignores sources that cannot look up users. Such a source may
+// have all names without a domain, but its users get mail only once they have an account.
+func (p Provisioner) checkNotListed(ctx context.Context, name string) error {
+	refusal := p.checkNoSource(ctx, name)
+	if !hasCode(refusal, CodeManagedElsewhere) {
+		return refusal
+	}
+	password, err := p.s.Sources.PasswordOf(ctx, name, true)
+	if err == nil && password.Source != "" && !password.Confirmed {
+		return nil
+	}
+	return refusal
 }
 
 // checkRemoval returns an error if a login source would give a removed user a new account, without any lock.
