@@ -55,11 +55,16 @@ var ErrBusy = errors.New("another import of this source is running, perhaps on a
 type Log struct {
 	store   Store
 	name    string
-	numbers []int64 // of the stored parts
+	numbers []int64 // of the stored and queued parts
 	next    int64
 	exists  bool
 	stored  []byte // the lines at the time of Open
 	unsaved bytes.Buffer
+	// queue has the parts that are not known to be stored. A part keeps its number after an error,
+	// because it may have been stored nevertheless. If its lines were stored twice, the result of
+	// one batch would follow the intent of the next, which would then count as imported.
+	queue   []Part
+	inDoubt bool // an attempt to store the first part of queue has failed
 }
 
 // Name returns the name of the log for a source. It does not depend on the account, whose ID changes
@@ -135,18 +140,19 @@ func Replay[Line any](l *Log, replay func(Line) error) error {
 // Write adds whole lines, which the next Save stores.
 func (l *Log) Write(lines []byte) (int, error) { return l.unsaved.Write(lines) }
 
-// Save stores the lines of Write, all or none.
+// Save stores the lines of Write, all or none. After an error, the next Save or Replace completes it.
 func (l *Log) Save(ctx context.Context) error {
-	if l.unsaved.Len() == 0 {
-		return nil
+	if l.unsaved.Len() > 0 {
+		l.enqueue(l.unsaved.Bytes(), Part{First: true})
 	}
-	return l.add(ctx, l.unsaved.Bytes(), Part{First: true})
+	return l.flush(ctx)
 }
 
 // Replace replaces all lines, also the unsaved ones, atomically.
 func (l *Log) Replace(ctx context.Context, lines []byte) error {
 	outdated := len(l.numbers)
-	if err := l.add(ctx, lines, Part{First: true, Replaces: true}); err != nil {
+	l.enqueue(lines, Part{First: true, Replaces: true})
+	if err := l.flush(ctx); err != nil {
 		return err
 	}
 	for range outdated {
@@ -158,28 +164,57 @@ func (l *Log) Replace(ctx context.Context, lines []byte) error {
 	return nil
 }
 
-// add stores one write, beginning with part.
-func (l *Log) add(ctx context.Context, lines []byte, part Part) error {
+// enqueue divides one write into parts, beginning with part.
+func (l *Log) enqueue(lines []byte, part Part) {
 	for !part.Last {
 		size := min(len(lines), partSize)
 		part.Number = l.next
-		part.Data = lines[:size]
+		part.Data = bytes.Clone(lines[:size])
 		lines = lines[size:]
 		part.Last = len(lines) == 0
-		err := l.store.AddImportPart(ctx, l.name, part)
-		if mailbox.KindOf(err) == mailbox.AlreadyExists {
-			return ErrBusy
-		}
-		// After another error the part may exist, so its number is used up too.
+		l.queue = append(l.queue, part)
 		l.numbers = append(l.numbers, l.next)
 		l.next++
+		part.First = false
+	}
+	l.unsaved.Reset()
+}
+
+// flush stores the queue.
+func (l *Log) flush(ctx context.Context) error {
+	for len(l.queue) > 0 {
+		part := l.queue[0]
+		err := l.store.AddImportPart(ctx, l.name, part)
+		if mailbox.KindOf(err) == mailbox.AlreadyExists {
+			err = l.checkOwn(ctx, part)
+		}
+		if errors.Is(err, ErrBusy) {
+			return err
+		}
+		l.inDoubt = err != nil
 		if err != nil {
 			return fmt.Errorf("record the import: %w", err)
 		}
-		part.First = false
+		l.exists = l.exists || part.Last
+		l.queue = slices.Delete(l.queue, 0, 1)
 	}
-	l.exists = true
-	l.unsaved.Reset()
+	return nil
+}
+
+// checkOwn returns ErrBusy unless the stored part with the number of part is from an earlier attempt
+// of this Log.
+func (l *Log) checkOwn(ctx context.Context, part Part) error {
+	if !l.inDoubt {
+		return ErrBusy
+	}
+	stored, err := l.store.ImportParts(ctx, l.name)
+	if err != nil {
+		return err
+	}
+	same := func(p Part) bool { return p.Number == part.Number && bytes.Equal(p.Data, part.Data) }
+	if !slices.ContainsFunc(stored, same) {
+		return ErrBusy
+	}
 	return nil
 }
 
