@@ -14,6 +14,9 @@ import (
 	"path/filepath"
 	"slices"
 	"strings"
+	"time"
+
+	"github.com/emersion/go-imap/v2"
 
 	"github.com/starling-mail/starling/internal/base/atomicfile"
 	"github.com/starling-mail/starling/internal/mailstore"
@@ -30,6 +33,9 @@ import (
 //
 // A damaged message does not stop the export. It is named in a warning and counted in
 // Result.Failed. If all its bytes can still be read, it is written nevertheless.
+//
+// Mail that is moved during the export is written in a second pass. If it is moved again before
+// that has read it, Export fails.
 func Export(ctx context.Context, store Store, folder string, total func(bytes int64), w Watcher) (Result, error) {
 	var result Result
 	entries, err := os.ReadDir(folder)
@@ -50,26 +56,35 @@ func Export(ctx context.Context, store Store, folder string, total func(bytes in
 		}
 		total(sum)
 	}
-	ex := exporter{store: store, watch: w}
+	ex := exporter{
+		store:   store,
+		watch:   w,
+		root:    folder,
+		began:   time.Now(),
+		folders: make(map[mailbox.ID]*exportedFolder),
+		names:   exportedNames(infos),
+		next:    uidNextOf(infos),
+		written: make(map[messageKey]int),
+	}
 	// The root of the tree is the Maildir of INBOX.
 	if err := makeMaildir(folder); err != nil {
 		return result, err
 	}
-	names := exportedNames(infos)
+	ex.boxes = infos
 	for _, info := range infos {
 		if info.ID.IsZero() {
 			continue
 		}
-		name := names[info.Name]
-		if name != info.Name {
-			w.warn("%s: the name is too long for a directory, and is shortened to %s", info.Name, name)
-		}
-		if err := ex.folder(ctx, info, filepath.Join(folder, nameToFolder(name))); err != nil {
+		if err := ex.mailbox(ctx, info); err != nil {
 			return ex.result, fmt.Errorf("%s: %w", info.Name, err)
 		}
-		ex.result.Folders++
 	}
-	if err := writeSubscriptions(folder, infos, names); err != nil {
+	if ex.vanished {
+		if err := ex.addMoved(ctx); err != nil {
+			return ex.result, err
+		}
+	}
+	if err := writeSubscriptions(folder, ex.boxes, ex.names); err != nil {
 		return ex.result, err
 	}
 	return ex.result, atomicfile.SyncTree(folder)
@@ -79,74 +94,143 @@ type exporter struct {
 	store  Store
 	watch  Watcher
 	result Result
+	root   string
+	began  time.Time
+
+	boxes   []mailstore.Info  // of the first pass, and those that the second has added
+	names   map[string]string // see exportedNames
+	folders map[mailbox.ID]*exportedFolder
+
+	next     map[mailbox.ID]imap.UID // UIDNEXT at the beginning of the last pass
+	written  map[messageKey]int      // the number of copies that are written, or reported as damaged
+	vanished bool                    // a message has left its mailbox before it was read
 }
 
-// folder exports one mailbox.
-func (ex *exporter) folder(ctx context.Context, info mailstore.Info, path string) error {
-	if err := makeMaildir(path); err != nil {
+// An exportedFolder is the Maildir of one mailbox.
+type exportedFolder struct {
+	path     string
+	box      mailbox.ID // whose UIDs the UID list has
+	keywords keywordTable
+}
+
+// mailbox exports the messages that a mailbox had at the time of info.
+func (ex *exporter) mailbox(ctx context.Context, info mailstore.Info) error {
+	f, err := ex.createFolder(ctx, info)
+	if err != nil {
 		return err
+	}
+	listed := 0
+	return ex.fill(f, info, func(uids io.Writer) error {
+		for row, err := range ex.store.Rows(ctx, info.ID, 1) {
+			if mailbox.KindOf(err) == mailbox.Corrupt {
+				ex.watch.warn("%s: only %d of its messages could be listed: %v", info.Name, listed, err)
+				ex.result.Failed += max(int(info.Counts.Messages)-listed, 1)
+				break
+			}
+			if ex.isDeleted(ctx, info.ID, err) {
+				break
+			}
+			if err != nil {
+				return err
+			}
+			if row.UID >= info.Counts.UIDNext {
+				break
+			}
+			listed++
+			if err := ex.add(ctx, f, info, row, uids); err != nil {
+				return err
+			}
+			ex.watch.progress(info.Name, row.Size)
+		}
+		if listed < int(info.Counts.Messages) {
+			ex.vanished = true
+		}
+		return nil
+	})
+}
+
+// createFolder creates the Maildir of a mailbox, with an empty UID list.
+func (ex *exporter) createFolder(ctx context.Context, info mailstore.Info) (*exportedFolder, error) {
+	name := ex.names[info.Name]
+	if name != info.Name {
+		ex.watch.warn("%s: the name is too long for a directory, and is shortened to %s", info.Name, name)
+	}
+	path := filepath.Join(ex.root, nameToFolder(name))
+	if err := makeMaildir(path); err != nil {
+		return nil, err
 	}
 	// Clients may see further changes here until they use the export.
 	if err := writeLogModSeq(path, info.ModSeq+modSeqReserve); err != nil {
-		return err
+		return nil, err
 	}
 	list, err := os.OpenFile(filepath.Join(path, uidListFile), os.O_WRONLY|os.O_CREATE|os.O_EXCL, 0o600)
+	if err != nil {
+		return nil, err
+	}
+	_, err = fmt.Fprintf(list, "3 V%d N%d\n", info.UIDValidity, info.Counts.UIDNext) // see readUIDList
+	if err := errors.Join(err, list.Close()); err != nil {
+		return nil, err
+	}
+	f := &exportedFolder{path: path, box: info.ID, keywords: keywordTable{words: ex.mostUsedKeywords(ctx, info.ID)}}
+	ex.folders[info.ID] = f
+	ex.result.Folders++
+	return f, nil
+}
+
+// fill calls addMessages with the end of the folder's UID list, and then writes the file of keywords.
+// Dovecot too appends to that list without raising the UIDNEXT in its first line.
+func (ex *exporter) fill(f *exportedFolder, info mailstore.Info, addMessages func(uids io.Writer) error) error {
+	list, err := os.OpenFile(filepath.Join(f.path, uidListFile), os.O_WRONLY|os.O_APPEND, 0)
 	if err != nil {
 		return err
 	}
 	defer list.Close()
-	// Messages that arrived after store.List are not exported, since their UIDs are not below this
-	// UIDNEXT.
 	uids := bufio.NewWriter(list)
-	fmt.Fprintf(uids, "3 V%d N%d\n", info.UIDValidity, info.Counts.UIDNext) // see readUIDList
-	keywords := keywordTable{words: ex.mostUsedKeywords(ctx, info.ID)}
-	listed := 0
-	for row, err := range ex.store.Rows(ctx, info.ID, 1) {
-		if mailbox.KindOf(err) == mailbox.Corrupt {
-			ex.watch.warn("%s: only %d of its messages could be listed: %v", info.Name, listed, err)
-			ex.result.Failed += max(int(info.Counts.Messages)-listed, 1)
-			break
-		}
-		if err != nil {
-			return err
-		}
-		if row.UID >= info.Counts.UIDNext {
-			break
-		}
-		listed++
-		// In the file name, W is the size with CRLF line ends, even if the lines in the file end in
-		// LF. Dovecot relies on this.
-		base := fmt.Sprintf("%d.V%dU%d%sW=%d", row.Received.Unix(), info.UIDValidity, row.UID, exportedMark, row.Size)
-		if _, offset := row.Received.Zone(); offset != 0 {
-			base += exportedZone + row.Received.Format("-0700")
-		}
-		intact, err := ex.message(ctx, info.ID, row, path, base, base+":"+keywords.info(row.Flags))
-		ex.watch.progress(info.Name, row.Size)
-		switch {
-		case mailbox.KindOf(err) == mailbox.Expunged:
-			continue // expunged during the export
-		case concernsOneMessage(err) && ctx.Err() == nil:
-			ex.watch.warn("%s: the message with UID %d cannot be read, and is not exported: %v", info.Name, row.UID, err)
-			ex.result.Failed++
-			continue
-		case err != nil:
-			return err
-		case intact:
-			ex.result.Messages++
-		default:
-			ex.watch.warn("%s: the message with UID %d is damaged, and is exported as it is: %s", info.Name, row.UID, base)
-			ex.result.Failed++
-		}
-		fmt.Fprintf(uids, "%d :%s\n", row.UID, base)
-	}
-	if len(keywords.lost) > 0 {
-		lost := strings.Join(keywords.lost, " ")
-		ex.watch.warn("%s: a Maildir can hold only %d keywords; these are lost: %s", info.Name, maildirKeywords, lost)
-	}
-	if err := uids.Flush(); err != nil || len(keywords.words) == 0 {
+	lostBefore := len(f.keywords.lost)
+	if err := addMessages(uids); err != nil {
 		return err
 	}
-	return os.WriteFile(filepath.Join(path, keywordsFile), keywords.file(), 0o600)
+	if len(f.keywords.lost) > lostBefore {
+		lost := strings.Join(f.keywords.lost, " ")
+		ex.watch.warn("%s: a Maildir can hold only %d keywords; these are lost: %s", info.Name, maildirKeywords, lost)
+	}
+	if err := uids.Flush(); err != nil || len(f.keywords.words) == 0 {
+		return err
+	}
+	return os.WriteFile(filepath.Join(f.path, keywordsFile), f.keywords.file(), 0o600)
+}
+
+// add exports one message of the mailbox info, unless it has vanished.
+func (ex *exporter) add(ctx context.Context, f *exportedFolder, info mailstore.Info, row Row, uids io.Writer) error {
+	// In the file name, W is the size with CRLF line ends, even if the lines in the file end in
+	// LF. Dovecot relies on this.
+	base := fmt.Sprintf("%d.V%dU%d%sW=%d", row.Received.Unix(), info.UIDValidity, row.UID, exportedMark, row.Size)
+	if _, offset := row.Received.Zone(); offset != 0 {
+		base += exportedZone + row.Received.Format("-0700")
+	}
+	intact, err := ex.message(ctx, info.ID, row, f.path, base, base+":"+f.keywords.info(row.Flags))
+	if mailbox.KindOf(err) == mailbox.Expunged || ex.isDeleted(ctx, info.ID, err) {
+		ex.vanished = true
+		return nil
+	}
+	ex.written[keyOfRow(row)]++
+	switch {
+	case concernsOneMessage(err) && ctx.Err() == nil:
+		ex.watch.warn("%s: the message with UID %d cannot be read, and is not exported: %v", info.Name, row.UID, err)
+		ex.result.Failed++
+		return nil
+	case err != nil:
+		return err
+	case intact:
+		ex.result.Messages++
+	default:
+		ex.watch.warn("%s: the message with UID %d is damaged, and is exported as it is: %s", info.Name, row.UID, base)
+		ex.result.Failed++
+	}
+	if f.box == info.ID {
+		fmt.Fprintf(uids, "%d :%s\n", row.UID, base)
+	}
+	return nil
 }
 
 // mostUsedKeywords returns the keywords of a mailbox that get a letter.
