@@ -30,6 +30,9 @@ func (w MailWork) each(ctx context.Context, s *Service, report func(MailReport))
 		return err
 	}
 	if w.Backup != "" {
+		if err := w.checkNoMigration(ctx, s, w.User); err != nil {
+			return err
+		}
 		return s.restoreFromBackup(ctx, w, report)
 	}
 	store := s.Store
@@ -57,7 +60,7 @@ func (w MailWork) each(ctx context.Context, s *Service, report func(MailReport))
 	}
 	report(MailReport{Users: len(users)})
 	var mu sync.Mutex
-	r := mailRun{MailWork: w, store: store, query: query, report: func(x MailReport) {
+	r := mailRun{MailWork: w, service: s, store: store, query: query, report: func(x MailReport) {
 		mu.Lock()
 		defer mu.Unlock()
 		report(x)
@@ -86,10 +89,11 @@ func (w MailWork) each(ctx context.Context, s *Service, report func(MailReport))
 // A mailRun is a running MailWork. Several goroutines use it.
 type mailRun struct {
 	MailWork
-	store  mailstore.Store
-	query  MailQuery
-	report func(MailReport)
-	found  atomic.Bool // some user has the selected mailbox
+	service *Service
+	store   mailstore.Store
+	query   MailQuery
+	report  func(MailReport)
+	found   atomic.Bool // some user has the selected mailbox
 
 	purging sync.Once // precedes the first permanent deletion
 }
@@ -111,7 +115,7 @@ func (r *mailRun) user(ctx context.Context, u mailbox.User) {
 		among = losses.Lost
 	}
 	if err != nil {
-		if ctx.Err() == nil && mailbox.KindOf(err) != mailbox.NonExistent { // otherwise the user was removed meanwhile
+		if ctx.Err() == nil && !r.mayIgnoreAccount(err) {
 			r.report(MailReport{User: u.Name, Error: err.Error()})
 		}
 		return
@@ -135,7 +139,13 @@ func (r *mailRun) user(ctx context.Context, u mailbox.User) {
 			to.isNamesake = r.To == "" && (!box.Deleted.IsZero() || box.IsReplaced())
 		}
 		err := r.mailbox(ctx, u.Name, box, &to, among[box.ID])
-		if err != nil && ctx.Err() == nil && mailbox.KindOf(err) != mailbox.NonExistent { // otherwise the mailbox was deleted meanwhile
+		if mailbox.KindOf(err) == mailbox.NonExistent {
+			err = r.explainMissing(ctx, u.Account, box.ID, to, err)
+		}
+		if r.Gentle && hasCode(err, CodeMigrating) { // a later run does the work
+			return
+		}
+		if err != nil && ctx.Err() == nil {
 			r.report(MailReport{
 				User:       u.Name,
 				Mailbox:    box.Name,
@@ -153,6 +163,32 @@ func (r *mailRun) user(ctx context.Context, u mailbox.User) {
 	}
 }
 
+// mayIgnoreAccount reports whether err, from listing an account's mailboxes, only means that one of
+// all users was removed meanwhile.
+func (r *mailRun) mayIgnoreAccount(err error) bool {
+	return r.User == "" && mailbox.KindOf(err) == mailbox.NonExistent
+}
+
+// explainMissing finds out what an error of kind NonExistent from the work on the mailbox source
+// means. It returns nil if source was deleted meanwhile, because then no work is left.
+func (r *mailRun) explainMissing(
+	ctx context.Context, account mailbox.AccountID, source mailbox.ID, to destination, cause error,
+) error {
+	boxes, err := r.store.List(ctx, account)
+	switch {
+	case r.mayIgnoreAccount(err):
+		return nil
+	case err != nil:
+		return err
+	case !slices.ContainsFunc(boxes, func(box mailstore.Info) bool { return box.ID == source }):
+		return nil
+	case to.id.IsZero():
+		return cause
+	}
+	text := "the mailbox " + to.name + " was deleted meanwhile"
+	return &mailbox.Error{Kind: mailbox.Cannot, Op: "find the destination", Text: text}
+}
+
 func (r *mailRun) selects(box mailstore.Info) bool {
 	if r.Use != "" && !slices.Contains(box.SpecialUse, r.Use) {
 		return false
@@ -166,6 +202,11 @@ func (r *mailRun) selects(box mailstore.Info) bool {
 // mailbox works on one mailbox, and only on the messages among, unless that is nil.
 func (r *mailRun) mailbox(ctx context.Context, user string, box mailstore.Info, to *destination, among imap.UIDSet) error {
 	uids, unread := r.query(ctx, box)
+	if r.Do == MailExpunge && r.Withdraw {
+		left, err := halfWithdrawn(ctx, r.store, box)
+		unread = errors.Join(unread, err)
+		uids = uidset.Merge(slices.Concat(uids, left))
+	}
 	if among != nil {
 		uids = uidset.Intersect(uids, among)
 	}
@@ -184,7 +225,7 @@ func (r *mailRun) mailbox(ctx context.Context, user string, box mailstore.Info, 
 		var err error
 		switch {
 		case r.changes():
-			x.Count, err = r.change(ctx, box.ID, chunk, to)
+			x.Count, err = r.change(ctx, user, box.ID, chunk, to)
 		case !r.Brief:
 			x.Messages, err = r.describe(ctx, box.ID, chunk)
 			x.Count = len(x.Messages)
@@ -200,7 +241,10 @@ func (r *mailRun) mailbox(ctx context.Context, user string, box mailstore.Info, 
 }
 
 // change does the work on messages of one mailbox, and returns the number of changed messages.
-func (r *mailRun) change(ctx context.Context, box mailbox.ID, uids imap.UIDSet, to *destination) (int, error) {
+func (r *mailRun) change(ctx context.Context, user string, box mailbox.ID, uids imap.UIDSet, to *destination) (int, error) {
+	if err := r.checkNoMigration(ctx, r.service, user); err != nil {
+		return 0, err
+	}
 	m := mailIn(r.store)
 	var copied mailstore.Copied
 	var err error
@@ -242,6 +286,19 @@ func (r *mailRun) change(ctx context.Context, box mailbox.ID, uids imap.UIDSet, 
 		copied, err = r.store.Copy(ctx, box, to.id, uids)
 	}
 	return int(uidset.Count(copied.Source)), err
+}
+
+// checkNoMigration returns an error if the work would change the copy that an unfinished migration makes
+// of a backend's mail. The migration could then never finish, since a UID cannot be used twice.
+func (w *MailWork) checkNoMigration(ctx context.Context, s *Service, user string) error {
+	if s.RecordEffect == nil || user == "" || !w.changes() || w.Do == MailPurge {
+		return nil
+	}
+	effect, err := ExplainMigration{User: user}.do(ctx, s)
+	if err != nil || !effect.Unfinished || effect.Backend == "" {
+		return err
+	}
+	return &CodedError{CodeMigrating, "not changed, because the migration of " + user + " is unfinished: repeat the command after it"}
 }
 
 // describe reads the data of messages for a report.
@@ -335,31 +392,6 @@ func (k keptMail) Page(ctx context.Context, box mailbox.ID, uids imap.UIDSet, fi
 
 func (k keptMail) Body(ctx context.Context, box mailbox.ID, uid imap.UID) (mailstore.Body, error) {
 	return k.KeptBody(ctx, box, uid)
-}
-
-// withdrawn is the keyword of deleted messages that users should not get back.
-const withdrawn imap.Flag = "$Withdrawn"
-
-// withdraw deletes messages for MailWork.Withdraw. Deleted messages keep their flags, so a keyword
-// marks them. If the mailbox has no room for another keyword, the messages become drafts, because
-// stores delete drafts for good.
-func withdraw(ctx context.Context, store mailstore.Store, box mailbox.ID, uids imap.UIDSet) (*mailbox.Change, error) {
-	m := mailIn(store)
-	err := m.ChangeFlags(ctx, box, uids, mailbox.NewFlags(withdrawn), mailbox.Flags{})
-	if kind := mailbox.KindOf(err); kind == mailbox.OverQuota || kind == mailbox.Limit {
-		err = m.ChangeFlags(ctx, box, uids, mailbox.Flags{System: mailbox.Draft}, mailbox.Flags{})
-	}
-	if err != nil {
-		return nil, err
-	}
-	return expunge(ctx, store, box, uids)
-}
-
-func expunge(ctx context.Context, store mailstore.Store, box mailbox.ID, uids imap.UIDSet) (*mailbox.Change, error) {
-	if err := mailIn(store).ChangeFlags(ctx, box, uids, mailbox.Flags{System: mailbox.Deleted}, mailbox.Flags{}); err != nil {
-		return nil, err
-	}
-	return store.Expunge(asActor(ctx, "mail expunge"), box, uids)
 }
 
 // selected returns the kept messages that the work concerns, and the number of those that are left
