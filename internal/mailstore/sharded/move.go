@@ -147,7 +147,8 @@ func (s *Store) move(
 }
 
 // endMove ends an earlier, unfinished move to another shard: it completes a move past its point of
-// no return, and cancels any other. It returns the place of the account afterwards.
+// no return, and cancels any other. It returns the place of the account afterwards. If to is empty,
+// no move remains.
 func (s *Store) endMove(ctx context.Context, account mailbox.AccountID, to string) (postgres.Place, error) {
 	for {
 		p, err := s.directory().Find(ctx, account)

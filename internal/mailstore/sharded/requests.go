@@ -268,8 +268,17 @@ func (s *Store) RestoreKept(ctx context.Context, kept, to mailbox.ID, uids imap.
 	})
 }
 
+// DeleteKept first ends an unfinished move of the account, whose hidden copy may have the messages too.
 func (s *Store) DeleteKept(ctx context.Context, kept mailbox.ID, uids imap.UIDSet) (int, error) {
-	return s.fromBox(ctx, "delete messages for good", kept, func(p *postgres.Store) (int, error) {
+	const op = "delete messages for good"
+	account, err := s.owner(ctx, op, kept)
+	if err != nil {
+		return 0, err
+	}
+	if _, err := s.endMove(ctx, account, ""); err != nil {
+		return 0, err
+	}
+	return s.fromBox(ctx, op, kept, func(p *postgres.Store) (int, error) {
 		return p.DeleteKept(ctx, kept, uids)
 	})
 }
