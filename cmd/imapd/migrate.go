@@ -60,7 +60,7 @@ docs/guides/migration.md has such a program for Dovecot.
 
 Run the command again to continue. For users who were switched it copies nothing, and only reports
 mail that has reached the source since (exit code 3). The exit code is also 3 if the copier has put
-mail aside that only the target had.
+mail aside that only the target had, or if the target serves a user without a known migration.
 
 A user who is refused or fails stays at the source, even if the route changes. "imapd upstream
 migrations" lists these users too, and "imapd upstream move USER --back" gives up.`,
@@ -199,6 +199,9 @@ func migrationLines(r migration.Result, isNew func(warning string) bool) (lines 
 		add("would be migrated from %s to %s: %s", r.From, r.To, size)
 	case migration.Unchanged:
 		add("is at %s already", r.To)
+		if r.NoMigrationKnown {
+			add("no migration has brought the user there")
+		}
 	default:
 		add("failed: %s", r.Error)
 	}
@@ -262,7 +265,7 @@ func migrationLines(r migration.Result, isNew func(warning string) bool) (lines 
 // summarize prints the summary, and returns the error for the exit code.
 func (m migrationReport) summarize(ctx context.Context, results []migration.Result) error {
 	count := map[string]int{}
-	late, kept := 0, 0
+	late, kept, unknown := 0, 0, 0
 	for _, r := range results {
 		count[r.Outcome]++
 		if len(r.Late) > 0 {
@@ -270,6 +273,9 @@ func (m migrationReport) summarize(ctx context.Context, results []migration.Resu
 		}
 		if r.Kept != nil {
 			kept++
+		}
+		if r.NoMigrationKnown {
+			unknown++
 		}
 	}
 	if err := m.printSummary(results, count); err != nil {
@@ -280,6 +286,9 @@ func (m migrationReport) summarize(ctx context.Context, results []migration.Resu
 		return errors.New("interrupted: run the same command again to continue")
 	case failed > 0:
 		return fmt.Errorf("%d of %d migrations failed: correct the causes, and run the same command again", failed, len(results))
+	case unknown > 0:
+		return &exitError{exitFaults, fmt.Errorf("the target serves %s without a known migration: if their mail is still at the source, "+
+			"change their route back, and run the same command again; leave out users who were created at the target", display.Count(unknown, "user"))}
 	case late > 0:
 		return &exitError{exitFaults, fmt.Errorf("mail for %s has reached the source after the switch", display.Count(late, "user"))}
 	case kept > 0:

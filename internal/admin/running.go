@@ -21,13 +21,11 @@ type Runner interface {
 	// If ctx ends, the remaining clients stay connected, but new ones are still refused. The error
 	// is of kind InUse while another Drain is running.
 	Drain(ctx context.Context, d Drain, report func(DrainStep)) error
-	// Admit ends a running Drain, or reverts a finished one: the server accepts clients again.
+	// Admit ends a running Drain or Leave, or reverts a finished one: the server accepts clients again.
 	Admit(ctx context.Context) error
-	// AwaitEvents waits for a limited time until webhooks have got the events that no other node has, and
-	// reports changes of their number.
-	AwaitEvents(ctx context.Context, report func(events int64)) error
-	// Stop ends the server as SIGTERM does. It returns immediately.
-	Stop()
+	// Leave is Drain. Then it waits for a limited time until webhooks have got the events that no other node
+	// has, and ends the server as SIGTERM does. It does not wait for that end.
+	Leave(ctx context.Context, d Drain, report func(DrainStep)) error
 
 	Keyring
 }
@@ -90,31 +88,32 @@ func (DrainDefaults) do(_ context.Context, s *Service) (Drain, error) {
 
 // each disconnects the clients of the running server, see Runner.Drain.
 func (d Drain) each(ctx context.Context, s *Service, report func(DrainStep)) error {
-	const op = "drain"
-	r, err := s.running(op)
+	r, err := d.runner(s)
 	if err != nil {
 		return err
 	}
+	return r.Drain(ctx, d, report)
+}
+
+// runner returns the running server, if d is valid.
+func (d Drain) runner(s *Service) (Runner, error) {
+	const op = "drain"
 	if d.Delay < 0 || d.Group < 1 || d.Every <= 0 {
 		const text = "the delay must not be negative; the size of a group and the time between groups must be positive"
-		return &mailbox.Error{Kind: mailbox.Cannot, Op: op, Text: text}
+		return nil, &mailbox.Error{Kind: mailbox.Cannot, Op: op, Text: text}
 	}
-	return r.Drain(ctx, d, report)
+	return s.running(op)
 }
 
 // Leave drains the running server, waits a while for its webhooks, and then stops it.
 type Leave struct{ Drain }
 
 func (o Leave) each(ctx context.Context, s *Service, report func(DrainStep)) error {
-	if err := o.Drain.each(ctx, s, report); err != nil {
-		return err
-	}
-	err := s.Running.AwaitEvents(ctx, func(events int64) { report(DrainStep{Phase: DrainEvents, Events: events}) })
+	r, err := o.runner(s)
 	if err != nil {
 		return err
 	}
-	s.Running.Stop()
-	return nil
+	return r.Leave(ctx, o.Drain, report)
 }
 
 // Admit calls the method of the same name of the running server, see Runner.

@@ -89,6 +89,9 @@ func (r *run) readRecord() (*record, error) {
 	case err != nil && !errors.Is(err, fs.ErrNotExist):
 		return nil, err
 	case rec.Target == r.plan.Target.Name:
+		if rec.Source.Name == r.plan.Source.Name { // a pool may give the user another server by now
+			rec.Source.Address = r.plan.Source.Address
+		}
 		return rec, nil
 	case r.plan.Switched.IsZero():
 		return nil, nil
@@ -103,6 +106,7 @@ func (r *run) findLateMail(ctx context.Context) error {
 		return err
 	}
 	if rec == nil {
+		r.result.NoMigrationKnown = !r.plan.WasMigrated
 		r.warn("no migration of the user is known here, so there is no source to check for late mail")
 		return nil
 	}

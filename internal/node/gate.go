@@ -24,7 +24,13 @@ type routes struct {
 
 func (r routes) Known() <-chan struct{} { return r.known }
 
-func (r routes) LeftStore(user string) bool { return r.PlacementOf(user).Place.Upstream() != "" }
+func (r routes) LeftStore(user string) bool {
+	place := r.PlacementOf(user).Place
+	if place == "" {
+		return r.MovedTo(user) != ""
+	}
+	return place.Upstream() != ""
+}
 
 // openGate lets logins and deliveries wait for migrations. The node has backends.
 func (n *clusterStage) openGate() {

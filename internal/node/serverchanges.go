@@ -84,10 +84,11 @@ func (s servers) MoveUnprotected(ctx context.Context, user, target string) (out 
 		}
 	}
 	before := s.proxy.UpstreamOf(user)
-	if before == nil && target != "" && s.config().Store.Kind == config.StoreNone {
+	hasNoBackend := before == nil && s.director.MovedTo(user) == "" // it may have been renamed
+	if hasNoBackend && target != "" && s.config().Store.Kind == config.StoreNone {
 		return out, refuseServer("%s: %s", user, NoUpstream)
 	}
-	if before == nil && target != "" {
+	if hasNoBackend && target != "" {
 		return out, refuseServer(`%s is a local user: use "imapd migrate", or change the patterns of the [[upstream]] tables`, user)
 	}
 	err = s.decide(ctx, &out, director.Moved+user, target)

@@ -80,7 +80,14 @@ func (p *Proxy) account(ctx context.Context, l Login) (*Route, error) {
 	}
 	// Administrators move accounts, which may have other names than the login.
 	c := p.o.Config()
-	to := cmp.Or(p.movedTo(c, p.ownerOf(r, l.Protocol)), p.movedTo(c, r.PoolKey))
+	owner := p.ownerOf(r, l.Protocol)
+	to := cmp.Or(p.movedTo(c, owner), p.movedTo(c, r.PoolKey))
+	if to == nil {
+		err = cmp.Or(p.checkMove(c, owner), p.checkMove(c, r.PoolKey))
+	}
+	if err != nil {
+		return nil, err
+	}
 	if to == nil || to.Name == u.Name {
 		return r, nil
 	}

@@ -265,3 +265,19 @@ func TestServesAll(t *testing.T) {
 		}
 	}
 }
+
+// TestMoveToMissingUpstream: the configured backend has only the mail from before the move.
+func TestMoveToMissingUpstream(t *testing.T) {
+	p := start(t, "address = 'a'", nil)
+	for _, c := range []struct {
+		target   string
+		deferred bool
+	}{{"renamed", true}, {"renamed/b:993", true}, {"mail", false}, {"", false}} {
+		_, err := p.director.(*director.Director).Decide(t.Context(), director.Moved+migrant, c.target)
+		must(t, err)
+		_, err = p.route(auth.ProtocolIMAP, migrant, "secret")
+		if isUnavailable(err) != c.deferred {
+			t.Errorf("moved to %q: %v", c.target, err)
+		}
+	}
+}

@@ -3,6 +3,7 @@ package proxy
 import (
 	"cmp"
 	"context"
+	"fmt"
 	"slices"
 	"strings"
 
@@ -45,9 +46,11 @@ type Options struct {
 type Director interface {
 	callout.Store
 	Hold(ctx context.Context, pool, account string) (*director.Hold, error)
+	HoldForMigration(ctx context.Context, pool, account string) (*director.Hold, error)
 	Check(ctx context.Context, h *director.Hold, service health.Service)
 	CountRelocation(pool string) (done func())
 	Usable(pool, address string) bool
+	IsDown(pool, address string) bool
 	LikelyServer(pool, account string) (address string)
 	CheckFailover(pool, account string) error
 	AdmitRecipient(*director.Hold) error
@@ -155,6 +158,18 @@ func (p *Proxy) movedTo(c *config.Config, account string) *config.Upstream {
 		return nil
 	}
 	return upstreamNamed(c, p.director.MovedTo(account))
+}
+
+// checkMove returns an error if an account was moved to a backend that is not configured. Any other one lacks its mail.
+func (p *Proxy) checkMove(c *config.Config, account string) error {
+	if p.director == nil {
+		return nil
+	}
+	name := p.director.MovedTo(account)
+	if name == "" || upstreamNamed(c, name) != nil {
+		return nil
+	}
+	return unavailable(fmt.Errorf("%s was moved to %s, which the configuration lacks", account, name))
 }
 
 // upstreamNamed returns the backend with a name, or nil.

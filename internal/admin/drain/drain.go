@@ -186,13 +186,17 @@ func pace(how admin.Drain, nodes, clients int, left time.Duration) admin.Drain {
 	return admin.Drain{Group: group, Every: time.Duration(group) * perClient}
 }
 
-// drain calls groups after the delay, for the size of the groups and the pause between them.
 func (d *Drainer) drain(ctx context.Context, how admin.Drain, report func(admin.DrainStep), groups func() admin.Drain) error {
 	ctx, finish, err := d.start(ctx)
 	if err != nil {
 		return err
 	}
 	defer finish()
+	return d.disconnect(ctx, how, report, groups)
+}
+
+// disconnect calls groups after the delay, for the size of the groups and the pause between them.
+func (d *Drainer) disconnect(ctx context.Context, how admin.Drain, report func(admin.DrainStep), groups func() admin.Drain) error {
 	log := d.o.Log
 	log.Info().Dur("delay", how.Delay).Int("group", how.Group).Dur("every", how.Every).Msg("draining")
 	d.announce(true)
@@ -202,7 +206,7 @@ func (d *Drainer) drain(ctx context.Context, how admin.Drain, report func(admin.
 	}
 	d.refuse()
 	how = groups()
-	err = d.o.Frontends.Drain(ctx, how.Group, how.Every, func(left int) {
+	err := d.o.Frontends.Drain(ctx, how.Group, how.Every, func(left int) {
 		report(admin.DrainStep{Phase: admin.DrainBye, Left: left})
 	})
 	if err != nil {
@@ -333,8 +337,30 @@ func (d *Drainer) announce(draining bool) {
 	}
 }
 
-// Stop implements admin.Runner.
-func (d *Drainer) Stop() { d.fail(context.Canceled) }
+// Leave implements admin.Runner. Admit interrupts it in each phase.
+func (d *Drainer) Leave(ctx context.Context, how admin.Drain, report func(admin.DrainStep)) error {
+	ctx, finish, err := d.start(ctx)
+	if err != nil {
+		return err
+	}
+	defer finish()
+	err = d.disconnect(ctx, how, report, func() admin.Drain { return how })
+	if err != nil {
+		return err
+	}
+	err = d.awaitEvents(ctx, func(events int64) { report(admin.DrainStep{Phase: admin.DrainEvents, Events: events}) })
+	if err != nil {
+		return err
+	}
+	d.mu.Lock()
+	defer d.mu.Unlock()
+	if ctx.Err() != nil {
+		return interrupted(ctx)
+	}
+	d.ended = true
+	d.fail(context.Canceled)
+	return nil
+}
 
 const (
 	// eventsWait limits how long a node that leaves waits for its webhooks.
@@ -342,9 +368,9 @@ const (
 	eventsPoll = 250 * time.Millisecond
 )
 
-// AwaitEvents waits until webhooks have got the changes on backends, or for eventsWait. It reports each
+// awaitEvents waits until webhooks have got the changes on backends, or for eventsWait. It reports each
 // change of their number, which includes dead letters.
-func (d *Drainer) AwaitEvents(ctx context.Context, report func(events int64)) error {
+func (d *Drainer) awaitEvents(ctx context.Context, report func(events int64)) error {
 	began := time.Now()
 	var reported int64
 	for {

@@ -59,9 +59,11 @@ type Plan struct {
 	Source placement.Side `json:"source"`
 	Target placement.Side `json:"target"`
 	// Arrived means that the target serves the user already. If a migration has brought the user there,
-	// Switched is its time, and Source its source. Otherwise both are zero.
+	// Source is its source, unless that is retired. Switched is its time, if the record still tells it.
 	Arrived  bool      `json:"arrived,omitempty"`
 	Switched time.Time `json:"switched,omitzero"`
+	// WasMigrated means that a record shows the migration of a user who has arrived.
+	WasMigrated bool `json:"was_migrated,omitempty"`
 	// Claimed means that an earlier run has found the target unused, and has begun to copy.
 	Claimed bool `json:"claimed,omitempty"`
 	// Inherited means that the earlier run was one of release 0.7.0.
@@ -69,6 +71,7 @@ type Plan struct {
 	// HasRecord means that a record keeps the user at the source already.
 	HasRecord bool `json:"has_record,omitempty"`
 	// Refusal is the reason why the user cannot be migrated. The only possible step is then Refuse.
+	// With Arrived, it is the reason why the source cannot be reached.
 	Refusal  string   `json:"refusal,omitempty"`
 	Warnings []string `json:"warnings,omitempty"`
 	// Shared describes the mailboxes that a source in the built-in store shares with other accounts.

@@ -27,7 +27,7 @@ type Routes interface {
 	// Switching returns nil if the user's route is certain, or else a channel that closes when this
 	// may have changed.
 	Switching(user string) <-chan struct{}
-	// LeftStore reports whether the user was migrated from the built-in store to a backend.
+	// LeftStore reports whether a migration or a move has given the user a backend.
 	LeftStore(user string) bool
 }
 
@@ -48,6 +48,7 @@ type Gate struct {
 type userPause struct {
 	id     string
 	agent  string
+	began  time.Time
 	done   chan struct{}
 	expiry *time.Timer
 }
@@ -84,7 +85,7 @@ func (g *Gate) Pause(user, id, agent string, limit time.Duration) {
 	g.mu.Lock()
 	defer g.mu.Unlock()
 	g.endPause(user)
-	p := &userPause{id: id, agent: agent, done: make(chan struct{})}
+	p := &userPause{id: id, agent: agent, began: time.Now(), done: make(chan struct{})}
 	p.expiry = time.AfterFunc(limit, func() { g.Resume(user, id) })
 	g.pauses[user] = p
 }
@@ -103,6 +104,18 @@ func (g *Gate) Paused(user, id string) bool {
 	g.mu.Lock()
 	defer g.mu.Unlock()
 	return g.isPaused(user, id)
+}
+
+// PausedFor returns the names that have been paused for at least this time, in no order.
+func (g *Gate) PausedFor(d time.Duration) (names []string) {
+	g.mu.Lock()
+	defer g.mu.Unlock()
+	for name, p := range g.pauses {
+		if time.Since(p.began) >= d {
+			names = append(names, name)
+		}
+	}
+	return names
 }
 
 func (g *Gate) isPaused(user, id string) bool {

@@ -2,14 +2,15 @@
 // (docs/internals/design/migrations.md#the-switch). The command "imapd migrate" copies the mail. It
 // asks the [Coordinator] of its node to reserve, pause and switch the user.
 //
-//	steps.go     the steps, with the switch (Coordinator.switchUser), which is a two-phase commit
-//	requests.go  the requests to all nodes, and each node's answers
-//	plan.go      finds and checks source and target
-//	moves.go     administrators move users without a copy, or drop their records
-//	records.go   lists the records
-//	hazards.go   problems for "imapd status"
-//	notes.go     Notes: the built-in store's copy of the records
-//	audit.go     Audit: compares the records with the routes, and with files (switchfiles.go)
+//	reservation.go  one command for each user, which holds the user's servers in pools
+//	steps.go        the steps, with the switch (Coordinator.switchUser), which is a two-phase commit
+//	requests.go     the requests to all nodes, and each node's answers
+//	plan.go         finds and checks source and target
+//	moves.go        administrators move users without a copy, or drop their records
+//	records.go      lists the records
+//	hazards.go      problems for "imapd status"
+//	notes.go        Notes: the built-in store's copy of the records
+//	audit.go        Audit: compares the records with the routes, and with files (switchfiles.go)
 package coordinator
 
 import (

@@ -48,6 +48,7 @@ func (c *Coordinator) Hazards() (list []status.Hazard) {
 		}
 	}
 	add(status.MigrationUnfinished, "", "Migrations were refused, have failed or were interrupted.", "", unfinished)
+	list = append(list, c.longPauses()...)
 	add(status.MigrationConflict, "switch", "Logins and deliveries wait for a switch that does not end.",
 		`Start the node that has run "imapd migrate". If it is lost, run "imapd upstream move USER SOURCE".`, stuck)
 	add(status.MigrationConflict, "route", "Users have another route, although their migration is unfinished.",
@@ -61,7 +62,43 @@ func (c *Coordinator) Hazards() (list []status.Hazard) {
 	return slices.Concat(list, c.missingUpstreams(), c.o.Audit.hazards())
 }
 
+// usualPause is the time after which the status shows a pause. Most take less than a second.
+const usualPause = 3 * time.Second
+
+// longPauses reports the users whom a migration has paused on this node.
+func (c *Coordinator) longPauses() []status.Hazard {
+	var users []string
+	for _, name := range c.o.Gate.PausedFor(usualPause) {
+		if user := c.o.Director.PlacementOf(name).User; user != "" {
+			users = append(users, user)
+		}
+	}
+	if len(users) == 0 {
+		return nil
+	}
+	return []status.Hazard{{
+		Kind:    status.MigrationUnfinished,
+		Subject: "pause",
+		Text:    "A migration has paused users for its last copy.",
+		Impact:  "Their logins wait, and their mail is deferred.",
+		Remedy:  `The pause ends with "imapd migrate", or at its --max-pause. To give up, run "imapd upstream move USER --back".`,
+		Users:   slices.Compact(slices.Sorted(slices.Values(users))),
+		Passing: true,
+	}}
+}
+
 func (c *Coordinator) missingUpstreams() (list []status.Hazard) {
+	for upstream, users := range c.o.Director.MovedToMissing() {
+		list = append(list, status.Hazard{
+			Kind:    status.MigrationConflict,
+			Subject: "moves to " + upstream,
+			Text:    fmt.Sprintf("Moves keep %s at %s, which is not in the configuration.", display.Count(len(users), "user"), upstream),
+			Impact:  "These users cannot log in, and their mail is deferred.",
+			Remedy: `Restore the [[upstream]]. If it was renamed, run "imapd upstream move USER NEW-NAME". ` +
+				`If the configuration leads to the mail, run "imapd upstream move USER --back".`,
+			Users: slices.Sorted(slices.Values(users)),
+		})
+	}
 	hasStore := c.o.Config().Store.Kind != config.StoreNone
 	for upstream := range c.o.Director.PlacedUpstreams() {
 		if c.isUpstream(upstream) || upstream == string(placement.Local) && hasStore {

@@ -13,6 +13,7 @@ import (
 	"testing/synctest"
 	"time"
 
+	"github.com/starling-mail/starling/internal/admin"
 	"github.com/starling-mail/starling/internal/admin/migrationplan"
 	"github.com/starling-mail/starling/internal/auth"
 	"github.com/starling-mail/starling/internal/config"
@@ -34,9 +35,12 @@ const (
 	newBackend  = "new"
 	labSettings = `
 store.kind = "none"
+auth.default_domain = "example.org"
 upstream = [
 	{ name = "old", address = "127.0.0.1:1", users = ["*@example.org"] },
 	{ name = "new", address = "127.0.0.1:2", users = ["*@example.com"] },
+	{ name = "east", servers = ["127.0.0.2:1", "127.0.0.3:1"], users = ["*@east.example"] },
+	{ name = "west", servers = ["127.0.0.4:1", "127.0.0.5:1"], users = ["*@west.example"] },
 ]`
 	// nowhere is the result of labNode.deliversTo for a paused user.
 	nowhere    = "nowhere"
@@ -57,7 +61,7 @@ type lab struct {
 // A fault replaces the exchange of a request. handle lets the receiver answer it.
 type fault func(ctx context.Context, handle func() error) error
 
-// A labNode implements Cluster, Clients, director.Peers and gate.Routes.
+// A labNode implements Cluster, Clients, Servers, director.Peers and gate.Routes.
 type labNode struct {
 	*Coordinator
 	lab     *lab
@@ -104,11 +108,16 @@ func (n *labNode) start() {
 		Names:   new(auth.Normalizer),
 		Cluster: n,
 		Clients: n,
+		Servers: n,
 		Gate:    gate.New(n, func(mailbox.AccountID) bool { return n.connected.Load() }),
+	}
+	var pools []director.Pool
+	for _, u := range settings.Upstreams {
+		pools = append(pools, director.Pool{Name: u.Name, Servers: u.ServerAddresses()})
 	}
 	start := time.Now()
 	o.Director, err = director.New(director.Options{
-		Lease: 5 * time.Second, Rate: 1,
+		Lease: 5 * time.Second, Rate: 1, Pools: pools, Voters: []string{"n1"},
 		Peers:      n,
 		Decisions:  decisions,
 		Placements: n.records,
@@ -119,6 +128,8 @@ func (n *labNode) start() {
 	o.Proxy = proxy.New(proxy.Options{Config: o.Config, Names: o.Names})
 	l.t.Cleanup(o.Proxy.Grants().Close)
 	o.Proxy.Attach(new(upstream.Store), o.Director)
+	o.Audit = &Audit{o: AuditOptions{Config: o.Config}}
+	o.Notes = new(Notes)
 	n.Coordinator = New(o)
 }
 
@@ -140,6 +151,15 @@ func (n *labNode) EndSubmissions([]string)                  {}
 func (n *labNode) EndSession(gate.Session, *ending.Plan)    { n.connected.Store(n.stubborn.Load()) }
 func (n *labNode) CloseAccount(mailbox.AccountID)           { n.closedAccount.Store(true) }
 func (n *labNode) Disconnect(context.Context, string) error { return nil }
+
+func (n *labNode) PlaceNamed(target string) (placement.Place, error) {
+	return placement.Place(target), nil
+}
+
+func (n *labNode) MoveUnprotected(ctx context.Context, user, target string) (out admin.Decided, err error) {
+	out.Unanswered, err = n.o.Director.Decide(ctx, director.Moved+user, target)
+	return out, err
+}
 
 func (n *labNode) Others() (names []string) {
 	for _, other := range n.lab.nodes {
@@ -232,40 +252,48 @@ func (l *lab) setAbsent(nodes ...string) {
 // A command is the reservation of "imapd migrate".
 type command struct {
 	node *labNode
-	id   string
-	end  func()
+	plan migrationplan.Plan
+	// end ends the command, and returns the reason if the server has done so before.
+	end func() error
 }
 
-func (n *labNode) begin() (*command, error) {
+func (n *labNode) begin() (*command, error) { return n.beginTo(newBackend) }
+
+func (n *labNode) beginTo(target string) (*command, error) {
 	ctx, cancel := context.WithCancel(n.lab.t.Context())
 	plans := make(chan migrationplan.Plan)
 	ended := make(chan error)
 	go func() {
-		ended <- n.Begin(ctx, migrationplan.Request{User: migrant, To: newBackend}, func(p migrationplan.Plan) { plans <- p })
+		ended <- n.Begin(ctx, migrationplan.Request{User: migrant, To: target}, func(p migrationplan.Plan) { plans <- p })
 	}()
 	select {
 	case err := <-ended:
 		cancel()
 		return nil, err
 	case p := <-plans:
-		end := sync.OnceFunc(func() {
+		end := sync.OnceValue(func() error {
 			cancel()
-			n.lab.must(<-ended)
+			return <-ended
 		})
-		n.lab.t.Cleanup(end)
-		return &command{node: n, id: p.ID, end: end}, nil
+		n.lab.t.Cleanup(func() { _ = end() })
+		return &command{node: n, plan: p, end: end}, nil
 	}
 }
 
 func (c *command) step(action string) error {
-	step := migrationplan.Step{User: migrant, ID: c.id, Action: action, Limit: pauseLimit}
+	step := migrationplan.Step{User: migrant, ID: c.plan.ID, Action: action, Limit: pauseLimit}
 	return c.node.Continue(c.node.lab.t.Context(), step)
 }
 
 // migrate begins a migration on the first node, and takes steps that must succeed.
 func (l *lab) migrate(actions ...string) *command {
 	l.t.Helper()
-	c, err := l.nodes[0].begin()
+	return l.migrateTo(newBackend, actions...)
+}
+
+func (l *lab) migrateTo(target string, actions ...string) *command {
+	l.t.Helper()
+	c, err := l.nodes[0].beginTo(target)
 	l.must(err)
 	for _, action := range actions {
 		l.must(c.step(action))

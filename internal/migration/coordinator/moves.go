@@ -1,6 +1,7 @@
 package coordinator
 
 import (
+	"cmp"
 	"context"
 	"crypto/rand"
 	"errors"
@@ -15,6 +16,9 @@ import (
 
 // Move is admin.Director.Move. It refuses to hide the mail of a migrated user.
 func (c *Coordinator) Move(ctx context.Context, user, target string) (admin.Decided, error) {
+	if err := c.checkNoCommand(ctx, user, target); err != nil {
+		return admin.Decided{}, err
+	}
 	record := c.recordForMove(user, target)
 	if record.User != "" {
 		return c.move(ctx, record, target, false)
@@ -24,6 +28,9 @@ func (c *Coordinator) Move(ctx context.Context, user, target string) (admin.Deci
 
 // Override implements migrationplan.Coordinator.
 func (c *Coordinator) Override(ctx context.Context, user, to string) (unanswered []string, err error) {
+	if err := c.checkNoCommand(ctx, user, to); err != nil {
+		return nil, err
+	}
 	record := c.recordForMove(user, to)
 	var out admin.Decided
 	if record.User == "" {
@@ -32,6 +39,36 @@ func (c *Coordinator) Override(ctx context.Context, user, to string) (unanswered
 		out, err = c.move(ctx, record, to, true)
 	}
 	return out.Unanswered, err
+}
+
+// checkNoCommand refuses a move to other storage while a command migrates the user: its copier would remove new
+// mail there. A command on a silent node ends when that node learns of the move.
+func (c *Coordinator) checkNoCommand(ctx context.Context, user, target string) error {
+	if target == "" {
+		return nil
+	}
+	place, err := c.placeNamed(target)
+	if err != nil {
+		return err
+	}
+	record := c.o.Director.PlacementOf(user)
+	present := cmp.Or(record.Place, placement.Place(c.upstreamOf(user)), placement.Local)
+	if place.SameStorage(present) {
+		return nil
+	}
+	command, _ := c.findCommand(ctx, cmp.Or(record.User, user))
+	if command != "" {
+		return refuseMove("%s; wait for it, or interrupt it", command)
+	}
+	return nil
+}
+
+// placeNamed is Servers.PlaceNamed, but also knows the built-in store.
+func (c *Coordinator) placeNamed(target string) (placement.Place, error) {
+	if target == placement.LocalName && !c.isUpstream(target) {
+		return placement.Local, nil
+	}
+	return c.o.Servers.PlaceNamed(target)
 }
 
 // recordForMove returns the record of a user. Without one, it makes one up if a move to this target has
@@ -60,12 +97,9 @@ func (c *Coordinator) move(ctx context.Context, record placement.Record, target 
 		}
 		return out, refuseMove("%s", reason)
 	}
-	place := placement.Local
-	if target != placement.LocalName || c.isUpstream(target) {
-		place, err = c.o.Servers.PlaceNamed(target)
-		if err != nil {
-			return out, err
-		}
+	place, err := c.placeNamed(target)
+	if err != nil {
+		return out, err
 	}
 
 	present := record.Place

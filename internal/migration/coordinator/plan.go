@@ -64,16 +64,18 @@ func (c *Coordinator) plan(ctx context.Context, run *migrationRun, r migrationpl
 		return p, errors.New(`the built-in store is older than the migration: see "A migrated user misses mail" in docs/troubleshooting.md`)
 	}
 	if p.Arrived {
-		former, err := c.o.Proxy.StorageNamed(ctx, run.user, last.From)
-		if err == nil && last.State == placement.Done && former.Name != run.target.Name { // the source may be retired
-			p.Source = former.Side
-			p.Switched = run.record.At
-		}
+		p.Target = run.source.Side // with the user's present server
+		c.findFormerSource(ctx, run, &p)
 		return p, nil
 	}
 	if err := c.findNames(ctx, run); err != nil {
 		return refuse(run, r, p, err)
 	}
+	if err := c.o.Proxy.HoldServer(ctx, run.target); err != nil {
+		return refuse(run, r, p, err)
+	}
+	run.use(run.target)
+	p.Target = run.target.Side
 	if err := c.checkSides(ctx, run, r.DryRun); err != nil {
 		return refuse(run, r, p, err)
 	}
@@ -125,8 +127,39 @@ func (c *Coordinator) findSource(ctx context.Context, run *migrationRun) (err er
 		return fmt.Errorf("this is another name of %s: migrate that user", owner)
 	}
 	run.record = c.o.Director.PlacementOf(run.user)
+	run.movedTo = c.o.Director.MovedTo(run.user)
 	run.source, err = c.o.Proxy.StorageOf(ctx, run.user)
-	return err
+	if err != nil {
+		return err
+	}
+	run.use(run.source)
+	return nil
+}
+
+// findFormerSource completes the plan for a user who is at the target already.
+func (c *Coordinator) findFormerSource(ctx context.Context, run *migrationRun, p *migrationplan.Plan) {
+	last := run.record.Migration
+	name := last.From
+	p.WasMigrated = last.State == placement.Done || run.record.Switch != ""
+	if last.State != placement.Done { // the record may have been dropped
+		name = c.o.Audit.sourceInSwitchFile(run.user, run.target.Name)
+	}
+	former, err := c.o.Proxy.StorageNamed(ctx, run.user, name)
+	if err != nil || former.Name == run.target.Name { // the source may be retired
+		return
+	}
+	if former.Address == "" {
+		err = c.o.Proxy.HoldServer(ctx, former)
+	}
+	if err != nil {
+		p.Refusal = "the user is migrated, but the source cannot be checked for late mail: " + err.Error()
+		return
+	}
+	run.use(former)
+	p.Source = former.Side
+	if last.State == placement.Done {
+		p.Switched = run.record.At
+	}
 }
 
 // findNames finds the other names that must follow the user.

@@ -49,31 +49,38 @@ const (
 	copierWait = 5 * time.Second
 	// nodeWait is the time limit for one reply from another node.
 	nodeWait = 5 * time.Second
+	// commandCheckInterval is how often a node asks whether the command that has paused a user still runs.
+	commandCheckInterval = 3 * time.Second
 )
 
 // askAll sends a request to all nodes. It fails unless each of them agrees, and none is absent.
 func (c *Coordinator) askAll(ctx context.Context, r migrationRequest) error {
-	b, err := json.Marshal(r)
-	if err != nil {
-		return err
-	}
-	b = append([]byte{nodemsg.Migration}, b...)
 	ctx, cancel := context.WithTimeout(ctx, max(r.Limit, copierWait)+nodeWait)
 	defer cancel()
-	const thisNode = ""
-	nodes := slices.Concat(c.o.Cluster.Others(), []string{thisNode})
-	errs := nodemsg.AskAll(nodes, func(node string) error {
-		if node == thisNode {
-			return c.here(ctx, r)
-		}
-		return c.askNode(ctx, node, b)
-	})
+	errs := c.askMembers(ctx, r)
 	// A stopped node could start alone, and would then serve the source.
 	absent := slices.Compact(slices.Sorted(slices.Values(c.o.Cluster.Absent())))
 	if len(absent) > 0 {
 		errs = append(errs, fmt.Errorf("absent nodes may serve the user: %s; start them, or remove them from cluster.join and reload", strings.Join(absent, ", ")))
 	}
 	return errors.Join(errs...)
+}
+
+// askMembers sends a request to this node and the other members, and returns their errors.
+func (c *Coordinator) askMembers(ctx context.Context, r migrationRequest) []error {
+	b, err := json.Marshal(r)
+	if err != nil {
+		return []error{err}
+	}
+	b = append([]byte{nodemsg.Migration}, b...)
+	const thisNode = ""
+	nodes := slices.Concat(c.o.Cluster.Others(), []string{thisNode})
+	return nodemsg.AskAll(nodes, func(node string) error {
+		if node == thisNode {
+			return c.here(ctx, r)
+		}
+		return c.askNode(ctx, node, b)
+	})
 }
 
 // askNode sends a request to another node, and words its refusal for the administrator.
@@ -83,6 +90,8 @@ func (c *Coordinator) askNode(ctx context.Context, node string, request []byte) 
 	switch {
 	case refused && refusal.Kind == mailbox.Cannot:
 		return fmt.Errorf("the node %s cannot take part in migrations of this version; upgrade it", node)
+	case refused && refusal.Kind == mailbox.InUse:
+		return &mailbox.Error{Kind: mailbox.InUse, Op: "reserve the user", Text: refusal.Text + " on the node " + node}
 	case refused && refusal.Text != "":
 		return fmt.Errorf("node %s: %s", node, refusal.Text)
 	}
@@ -113,7 +122,7 @@ func (c *Coordinator) here(ctx context.Context, r migrationRequest) error {
 	switch r.Action {
 	case checkUser:
 		if run := c.runOf(r.User); run != nil && run.id != r.ID {
-			return errMigrating
+			return run.errReserved()
 		}
 		return nil
 	case checkRoute:
@@ -172,6 +181,9 @@ func (c *Coordinator) pauseHere(ctx context.Context, r migrationRequest) error {
 	for _, name := range r.allNames() {
 		c.o.Gate.Pause(name, r.ID, r.Agent, r.Limit)
 	}
+	if c.runOf(r.User) == nil {
+		c.resumeWithoutCommand(r)
+	}
 	grace := c.o.Config().Server.GracePeriod
 	ctx, cancel := context.WithTimeout(ctx, min(grace+ending.IdleAfter, r.Limit))
 	defer cancel()
@@ -179,6 +191,24 @@ func (c *Coordinator) pauseHere(ctx context.Context, r migrationRequest) error {
 	plan := ending.NewPlan(ending.Migration, ending.Options{Reason: ending.Moved, Grace: grace, Log: c.o.Log})
 	defer plan.Cancel()
 	return c.o.Gate.Drain(ctx, r.allNames(), r.ID, func(s gate.Session) { c.o.Clients.EndSession(s, plan) })
+}
+
+// resumeWithoutCommand ends a pause later, once no member runs a command for the user any more, as after a crash.
+// That is safe at any time, since a switch fails unless the pause has lasted.
+func (c *Coordinator) resumeWithoutCommand(r migrationRequest) {
+	time.AfterFunc(commandCheckInterval, func() {
+		if !c.o.Gate.Paused(r.User, r.ID) {
+			return
+		}
+		command, allAnswered := c.findCommand(context.Background(), r.User)
+		if command != "" || !allAnswered {
+			c.resumeWithoutCommand(r)
+			return
+		}
+		for _, name := range r.allNames() {
+			c.o.Gate.Resume(name, r.ID)
+		}
+	})
 }
 
 // EndSessions disconnects this node's clients of a user who has got another place. They would change

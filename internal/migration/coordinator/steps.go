@@ -2,88 +2,13 @@ package coordinator
 
 import (
 	"context"
-	"crypto/rand"
 	"errors"
 	"fmt"
-	"maps"
-	"sync"
 
 	"github.com/starling-mail/starling/internal/admin/migrationplan"
-	"github.com/starling-mail/starling/internal/proxy"
 	"github.com/starling-mail/starling/internal/proxy/placement"
 	"github.com/starling-mail/starling/mailbox"
 )
-
-// A migrationRun is the reservation of a user by one command.
-type migrationRun struct {
-	id, user string
-
-	mu             sync.Mutex // held during each step; guards the next fields
-	source, target *proxy.Storage
-	names          []string         // see placement.Record.Names
-	sourceNames    []string         // names, without that of the account at the target
-	record         placement.Record // the user's, after the last step
-	open           bool             // steps are allowed
-	refused        bool             // only the step Refuse is allowed
-	paused         bool             // some node may have paused the user
-}
-
-// Begin implements migrationplan.Coordinator.
-func (c *Coordinator) Begin(ctx context.Context, r migrationplan.Request, report func(migrationplan.Plan)) error {
-	user, err := c.ownerOf(ctx, r.User)
-	if err != nil {
-		return err
-	}
-	run := &migrationRun{id: rand.Text(), user: user}
-	if !c.reserve(run) {
-		return errMigrating
-	}
-	defer c.end(context.WithoutCancel(ctx), run)
-	p, err := c.plan(ctx, run, r)
-	if err != nil {
-		return err
-	}
-	report(p)
-	leave, lost := run.source.Leave()
-	select {
-	case <-ctx.Done():
-		return nil
-	case <-leave:
-	case <-lost:
-	}
-	return errors.New("the user has had to leave the server of the pool")
-}
-
-var errMigrating = errors.New("another command is migrating this user")
-
-func (c *Coordinator) reserve(run *migrationRun) bool {
-	c.mu.Lock()
-	defer c.mu.Unlock()
-	if c.runs[run.user] != nil {
-		return false
-	}
-	c.runs[run.user] = run
-	return true
-}
-
-func (c *Coordinator) runOf(user string) *migrationRun {
-	c.mu.Lock()
-	defer c.mu.Unlock()
-	return c.runs[user]
-}
-
-// end waits for a step in progress, resumes the user, and ends the reservation.
-func (c *Coordinator) end(ctx context.Context, run *migrationRun) {
-	run.mu.Lock()
-	defer run.mu.Unlock()
-	c.resume(ctx, run)
-	if run.source != nil {
-		run.source.Release()
-	}
-	c.mu.Lock()
-	defer c.mu.Unlock()
-	maps.DeleteFunc(c.runs, func(_ string, other *migrationRun) bool { return other == run })
-}
 
 // Continue implements migrationplan.Coordinator.
 func (c *Coordinator) Continue(ctx context.Context, s migrationplan.Step) error {
@@ -93,11 +18,11 @@ func (c *Coordinator) Continue(ctx context.Context, s migrationplan.Step) error 
 	}
 	run.mu.Lock()
 	defer run.mu.Unlock()
-	switch {
-	case !run.open:
+	if !run.open {
 		return errRunEnded
-	case !c.o.Director.PlacementOf(run.user).At.Equal(run.record.At):
-		return errors.New("an administrator has moved the user in the meantime")
+	}
+	if err := c.check(run); err != nil {
+		return err
 	}
 	ctx = context.WithoutCancel(ctx) // a step ends in order, even if the command is killed
 	if s.Action == migrationplan.Refuse {

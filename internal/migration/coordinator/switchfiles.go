@@ -68,6 +68,15 @@ func (a *Audit) hasUnrecordedSwitch(user string) bool {
 	return err == nil && a.onlyFileKnows(user, file)
 }
 
+// sourceInSwitchFile returns the source of a user's switch to a target according to this node's file, or "".
+func (a *Audit) sourceInSwitchFile(user, target string) string {
+	file, err := readSwitchFile(filepath.Join(a.switchFolder(), migrationplan.FileName(user, migrationplan.SwitchExtension)))
+	if err != nil || file.Target != target {
+		return ""
+	}
+	return file.Source.Name
+}
+
 func readSwitchFile(path string) (file migrationplan.SwitchFile, err error) {
 	text, err := os.ReadFile(path)
 	if err != nil {

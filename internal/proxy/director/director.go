@@ -77,6 +77,8 @@ type Director struct {
 	stop  context.CancelFunc
 	loops sync.WaitGroup
 
+	migrating map[uint64]int // the calls and results of HoldForMigration, by user.key; guarded by mu
+
 	moveDue   chan struct{} // wakes moveUsers
 	statusDue chan struct{} // wakes shareStatus
 	// expiry is the result of core.expire. Until then, Hold.Held needs no lock.
