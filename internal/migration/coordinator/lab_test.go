@@ -129,7 +129,7 @@ func (n *labNode) start() {
 	l.t.Cleanup(o.Proxy.Grants().Close)
 	o.Proxy.Attach(new(upstream.Store), o.Director)
 	o.Audit = &Audit{o: AuditOptions{Config: o.Config}}
-	o.Notes = new(Notes)
+	o.Notes = NewNotes(NotesOptions{Director: o.Director, Proxy: o.Proxy})
 	n.Coordinator = New(o)
 }
 

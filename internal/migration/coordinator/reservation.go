@@ -78,7 +78,9 @@ func (c *Coordinator) Begin(ctx context.Context, r migrationplan.Request, report
 	}
 	report(p)
 	for range pause.Ticks(running, checkInterval) {
-		run.mu.Lock()
+		if !run.mu.TryLock() { // each step checks for itself
+			continue
+		}
 		err = c.check(run)
 		run.mu.Unlock()
 		if err != nil {
