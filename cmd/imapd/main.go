@@ -164,7 +164,7 @@ has the exit codes of sysexits.h; the help of probe and check-upstream lists the
 	file := cmp.Or(os.Getenv(configVariable), setup.DefaultConfigFile)
 	root.PersistentFlags().StringVarP(&a.configFile, "config", "c", file, "configuration `file`; its default can be set by "+configVariable)
 	addGroup(root, "server", "Run a node:",
-		a.serveCommand(), a.statusCommand(), a.setupCommand(), a.checkConfigCommand(),
+		a.serveCommand(), a.statusCommand(), a.setupCommand(), a.checkConfigCommand(), a.reloadCommand(),
 		a.copyCertificatesCommand(), a.demoCommand(), a.planCommand())
 	addGroup(root, "proxy", "In front of other servers:",
 		a.upstreamCommand(), a.migrateCommand(), a.checkUpstreamCommand(), a.oauthCommand(), a.watchCommand())

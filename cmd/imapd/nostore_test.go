@@ -152,6 +152,7 @@ var proxyCommands = []struct {
 	{"user rename @example.org @example.net", forStore, forStore},
 	{"user rename ada eve", forStore, forStore},
 	{"user restore ada", forStore, forStore},
+	{"reload", outcome{0, "is reloaded"}, notRunning},
 	{"version", works, works},
 	{"who", outcome{0, "No clients are connected."}, notRunning},
 	{"who ada", works, notRunning},

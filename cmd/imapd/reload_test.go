@@ -72,6 +72,43 @@ func TestReload(t *testing.T) {
 	p.stop()
 }
 
+// TestReloadCommand: the command ends after the reload, and tells its result.
+func TestReloadCommand(t *testing.T) {
+	dir, file := folder(t, "")
+	crt, key := filepath.Join(dir, "a.crt"), filepath.Join(dir, "a.key")
+	if err := certificates.SelfSigned(crt, key); err != nil {
+		t.Fatal(err)
+	}
+	conf := strings.Replace(testConfig, "certificates = []", `certificates = [{cert = "../a.crt", key = "../a.key"}]`, 1)
+	reload := func(text string, wantCode int, want string) {
+		t.Helper()
+		write(t, file, text)
+		code, out := tryImapd("", "reload", "-c", file)
+		if code != wantCode || !strings.Contains(out, want) || strings.Contains(out, "is reloaded") != (code == 0) {
+			t.Errorf("exit code %d, want %d and %q:\n%s", code, wantCode, want, out)
+		}
+	}
+	reload(conf, exitFailure, "no server is running")
+	if entries, _ := os.ReadDir(dir); len(entries) != 3 {
+		t.Errorf("without a server, the command has created files: %v", entries)
+	}
+
+	p := start(t, "serve", "-c", file)
+	p.await("serving")
+	imapd(t, "user", "add", "alice", "--random", "-c", file)
+	reload(conf+"[quota]\ndefault_storage = '1GiB'\n", 0, "The configuration is reloaded.")
+	if out := imapd(t, "quota", "get", "alice", "-c", file); !strings.Contains(out, "1G") {
+		t.Errorf("quota after the reload:\n%s", out)
+	}
+	reload(strings.Replace(conf, "test.example", "other.example", 1), 0, "need a restart: server.hostname\n")
+	reload(conf+"[imap]\nmax_conections = 5\n", exitFailure, "max_conections")
+	reload(conf+"[imap\n", exitFailure, "the reload has failed")
+	reload(conf, 0, "The configuration is reloaded.")
+	write(t, crt, "broken")
+	reload(conf, exitFailure, "a.crt")
+	p.stop()
+}
+
 // TestReloadTakesWhatIsMarked: a reload takes exactly the keys that need no restart.
 func TestReloadTakesWhatIsMarked(t *testing.T) {
 	current, next := config.Default(), config.Default()

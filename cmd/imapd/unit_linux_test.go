@@ -12,9 +12,9 @@ import (
 	"testing"
 )
 
-// TestUnitSignalsEachReload: only the server can report a faulty configuration in its status, so it must
-// get the signal also if copy-certificates fails. systemctl must still report the failure.
-func TestUnitSignalsEachReload(t *testing.T) {
+// TestUnitReloadsAfterFailures: only the server can report a faulty configuration in its status, so it must
+// reload also if a command fails. systemctl must still report the failure.
+func TestUnitReloadsAfterFailures(t *testing.T) {
 	unit, err := os.ReadFile("../../packaging/debian/imapd.service")
 	if err != nil {
 		t.Fatal(err)
@@ -24,10 +24,11 @@ func TestUnitSignalsEachReload(t *testing.T) {
 	signal.Notify(hangups, syscall.SIGHUP)
 	defer signal.Stop(hangups)
 
-	for _, exitCode := range []int{0, 1} {
+	for _, failing := range []string{"none", "copy-certificates", "reload"} {
 		dir := t.TempDir()
-		program := map[int]string{0: "/bin/true", 1: "/bin/false"}[exitCode]
-		if err := os.Symlink(program, filepath.Join(dir, "imapd")); err != nil {
+		calls := filepath.Join(dir, "calls")
+		script := fmt.Sprintf("#!/bin/sh\necho $1 >>%s\n[ $1 != %s ]\n", calls, failing)
+		if err := os.WriteFile(filepath.Join(dir, "imapd"), []byte(script), 0o700); err != nil {
 			t.Fatal(err)
 		}
 		server := exec.Command("cat")
@@ -51,8 +52,12 @@ func TestUnitSignalsEachReload(t *testing.T) {
 		input.Close()
 		_ = server.Wait() // the state has the signal
 		got := server.ProcessState.Sys().(syscall.WaitStatus).Signal()
-		if got != syscall.SIGHUP || (failure != nil) != (exitCode != 0) {
-			t.Errorf("copy-certificates exits with %d: the server got %v, and the reload's error is %v", exitCode, got, failure)
+		if (got == syscall.SIGHUP) != (failing == "reload") || (failure == nil) != (failing == "none") {
+			t.Errorf("%s fails: the server got %v, and the reload's error is %v", failing, got, failure)
+		}
+		called, _ := os.ReadFile(calls)
+		if string(called) != "copy-certificates\nreload\n" {
+			t.Errorf("%s fails: the unit has run %q", failing, called)
 		}
 	}
 }

@@ -107,6 +107,7 @@ var operations = []handler{
 
 	answers[GetStatus]("GET /v1/status", ""),
 	answers[GetCluster]("GET /v1/cluster", ""),
+	answers[Reload]("POST /v1/reload", "reload"),
 	answers[DrainDefaults]("GET /v1/drain", ""),
 	reports[Drain]("POST /v1/drain", "cluster drain"),
 	answers[Admit]("DELETE /v1/drain", "cluster drain"), // --off

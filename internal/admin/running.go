@@ -28,6 +28,7 @@ type Runner interface {
 	Leave(ctx context.Context, d Drain, report func(DrainStep)) error
 
 	Keyring
+	Reloader
 }
 
 // A Drain describes how a server disconnects its clients.

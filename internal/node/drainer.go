@@ -52,4 +52,5 @@ func (l listener) forMailClients() bool {
 type running struct {
 	*drain.Drainer
 	*keyring
+	*reloadRequests
 }

@@ -42,6 +42,15 @@ func TestReloadOfFirstOrLastUpstream(t *testing.T) {
 	}
 }
 
+// A stop can drain for half an hour, and the command must not wait for that.
+func TestNoReloadWhileStopping(t *testing.T) {
+	requests := newReloadRequests()
+	requests.close()
+	if _, err := requests.Reload(t.Context()); err == nil || !strings.Contains(err.Error(), "is stopping") {
+		t.Errorf("got %v", err)
+	}
+}
+
 // A reload must not advise a restart that would fail.
 func TestFaultyDatabaseIsNotReloaded(t *testing.T) {
 	withDSN := func(dsn string) *config.Config {

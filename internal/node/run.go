@@ -39,7 +39,11 @@ func (s *Server) Run(stop context.Context, hangup <-chan os.Signal) error {
 		select {
 		case <-hangup:
 			s.reload()
+		case result := <-s.reloads.queue:
+			s.reload()
+			result <- s.reloadResult()
 		case <-stop.Done():
+			s.reloads.close()
 			s.drainer.BeforeStop() // waits for the drain, at most server.drain_on_stop
 			s.storeListeners()
 			cancel(context.Cause(stop))
@@ -47,6 +51,7 @@ func (s *Server) Run(stop context.Context, hangup <-chan os.Signal) error {
 		}
 	}
 
+	s.reloads.close()
 	s.shutDown(control, running)
 	cause := context.Cause(ctx)
 	if errors.Is(cause, context.Canceled) {

@@ -38,6 +38,7 @@ type Server struct {
 	connections *connections.Cluster // the clients of all nodes
 	drainer     *drain.Drainer
 	keys        *keyring
+	reloads     *reloadRequests
 	migrations  *coordinator.Coordinator
 
 	// Set by listen.
@@ -67,6 +68,7 @@ func newServer(n *Node, c *config.Config, o Options, monitor *monitorListener, r
 	s.clients = n.newLocalClients()
 	s.connections = &connections.Cluster{Member: n.member, Absent: n.absentNodes, Here: s.answerHere, Log: n.log}
 	s.drainer = s.newDrainer()
+	s.reloads = newReloadRequests()
 	s.keys = &keyring{server: s}
 	s.migrations = s.newCoordinator()
 	s.admin = s.newAdmin(c)
