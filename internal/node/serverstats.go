@@ -22,16 +22,25 @@ func hasOneServer(u *config.Upstream) bool {
 	return len(u.Servers) == 0 && u.Lookup == ""
 }
 
-// serverMetrics is namedServers for monitoring, where a server is down if any of its services fails.
-func (n *Node) serverMetrics() []mailstore.UpstreamServer {
-	list := append(n.singleServers(), n.namedServers()...)
-	statuses := n.serviceStatuses()
+// serverMetrics is namedServers for monitoring, where a server is down if "imapd status" judges so.
+func (s *Server) serverMetrics() []mailstore.UpstreamServer {
+	var facts status.Facts
+	s.addBackendFacts(&facts)
+	backends := make(map[string]*status.BackendFacts)
+	for i := range facts.Backends {
+		b := &facts.Backends[i]
+		backends[serverID(b.Upstream, b.Address)] = b
+	}
+
+	list := append(s.singleServers(), s.namedServers()...)
 	for i := range list {
-		s := &list[i]
-		for _, status := range statuses[serverID(s.Upstream, s.Name)] {
-			s.Down = s.Down || status.State >= health.Failing
-			s.Full = s.Full || status.State == health.Full
+		server := &list[i]
+		b := backends[serverID(server.Upstream, server.Name)]
+		if b == nil { // a reload is adding or removing it
+			continue
 		}
+		server.Down = b.HasOutage()
+		server.Full = server.Full || slices.ContainsFunc(b.Statuses, func(s health.Status) bool { return s.State == health.Full })
 	}
 	return list
 }

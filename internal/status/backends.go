@@ -231,6 +231,15 @@ func (b *BackendFacts) FaultsBesideIMAP() (list []health.Status) {
 	return list
 }
 
+// HasOutage reports whether the server is unreachable or failing as a whole, or for one of its
+// services. It judges a server that is out of use as if it were in use.
+func (b *BackendFacts) HasOutage() bool {
+	inUse := *b
+	inUse.Decided = ""
+	affectsAll := func(p Problem) bool { return isOutage(p) && !p.Isolated }
+	return inUse.hangsCritically() || slices.ContainsFunc(backendProblems(&inUse), affectsAll)
+}
+
 func (b *BackendFacts) failsFor(service health.Service) bool {
 	return slices.ContainsFunc(b.statuses(), func(s health.Status) bool { return s.Service == service })
 }

@@ -46,8 +46,8 @@ func collectServers(e emitter, list []mailstore.UpstreamServer) {
 	for _, s := range list {
 		of := []string{"upstream", s.Upstream, "server", s.Name}
 		e.boolean("server_up",
-			"0 if the last attempt to connect to this backend has failed, "+
-				"or one of its services fails, otherwise 1.",
+			`0 if "imapd status" finds this backend, or one of its services, unreachable or failing; otherwise 1. `+
+				"A backend that is drained or marked down is judged in the same way.",
 			!s.Down, of...)
 		e.boolean("server_full", "1 if the backend serves its sessions, but accepts no new ones.", s.Full, of...)
 		e.gauge("server_users", "Users whom this node has connected to the backend.", float64(s.Users), of...)
