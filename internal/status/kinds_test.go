@@ -57,7 +57,7 @@ func TestEachProblemHasAnAlert(t *testing.T) {
 		wanted = append(wanted, "runbook: "+manual+"#"+c.section+"\n")
 		rule := ""
 		for _, r := range rules {
-			if strings.Contains(r, "kind: "+string(c.kind)+" }") {
+			if rule == "" && strings.Contains(r, "kind: "+string(c.kind)+" }") {
 				rule = r
 			}
 		}
@@ -67,8 +67,8 @@ func TestEachProblemHasAnAlert(t *testing.T) {
 			}
 		}
 	}
-	const escalation = 1 // the alert for warnings that have become critical
-	if len(rules) != problems+escalation {
+	const others = 2 // for warnings that have become critical, and for a site without nodes
+	if len(rules) != problems+others {
 		t.Errorf("%d alerts for %d kinds of problems", len(rules), problems)
 	}
 }

@@ -12,6 +12,21 @@ groups:
         annotations:
           summary: '{{ $labels.instance }} does not answer: the node is down, or its admin listener is unreachable.'
           runbook: docs/troubleshooting.md#a-node-does-not-answer
+      # With service discovery, a pod that does not run is no target, and has no series "up". An
+      # uninstallation looks the same, so the alert ends after an hour, unless kube-state-metrics
+      # shows a StatefulSet that should have pods.
+      - alert: StarlingGone
+        expr: >-
+          (
+            count by (namespace) (last_over_time(up{job="starling"}[1h]))
+            or count by (namespace) (last_over_time(up{job="starling"}[1d]))
+              and on (namespace) kube_statefulset_replicas{statefulset=~".*starling.*"} > 0
+          ) unless on (namespace) up{job="starling"}
+        for: 2m
+        labels: { severity: critical, kind: node_silent }
+        annotations:
+          summary: 'No node is running: Prometheus has lost all targets of Starling.'
+          runbook: docs/troubleshooting.md#no-node-is-running
       - alert: StarlingStoreTrouble
         expr: 'starling_problem{kind="store_full"}'
         for: 1m

@@ -58,6 +58,7 @@ func TestAlertsKeepNamespace(t *testing.T) {
 	for _, name := range series {
 		tests += fmt.Sprintf("  - {series: %q, values: 0+0x70}\n", name)
 	}
+	tests += `  - {series: 'up{job="starling",namespace="gone"}', values: 1+0x30}` + "\n"
 	series = []string{"starling_build_info{" + labels + "}", "starling_problem_escalated{" + labels + `,kind="disk_low",subject="s"}`}
 	for _, kind := range regexp.MustCompile(`starling_problem\{kind="(\w+)"\}`).FindAllStringSubmatch(string(text), -1) {
 		series = append(series, fmt.Sprintf(`starling_problem{%s,kind=%q,subject="s"}`, labels, kind[1]))
@@ -69,6 +70,40 @@ func TestAlertsKeepNamespace(t *testing.T) {
   - {expr: 'ALERTS{namespace=""}', eval_time: 65m, exp_samples: []}
   - {expr: 'count(count by (alertname) (ALERTS))', eval_time: 65m, exp_samples: [{labels: '{}', value: %d}]}
 `, strings.Count(string(text), "- alert: ")))
+}
+
+// TestAlertWithoutTargets: all pods of a namespace vanish after ten minutes.
+func TestAlertWithoutTargets(t *testing.T) {
+	testhost.NeedReal(t)
+	rules, err := filepath.Abs(alertsFile)
+	must(t, err)
+	const (
+		set   = `kube_statefulset_replicas{namespace="mail",statefulset="mail-starling"}`
+		other = `up{job="starling",namespace="test",instance="n9"}`
+		next  = `up{job="starling",namespace="mail",instance="n2"}`
+	)
+	tests := fmt.Sprintf("rule_files: [%q]\ntests:\n", rules)
+	for _, test := range []struct {
+		name, series, values string
+		soon, later          int // alerts after 15 minutes, and after two hours
+	}{
+		{"pending", set, "3+0x120", 1, 1},
+		{"uninstalled", set, "3+0x10 stale", 1, 0},
+		{"scaled to zero", set, "3+0x10 0+0x110", 1, 0},
+		{"another site runs", other, "1+0x120", 1, 0},
+		{"replaced", next, "_x12 1+0x110", 0, 0},
+	} {
+		tests += fmt.Sprintf(`- name: %s
+  interval: 1m
+  input_series:
+  - {series: 'up{job="starling",namespace="mail",instance="n1"}', values: 1+0x10 stale}
+  - {series: %q, values: %s}
+  promql_expr_test:
+  - {expr: &firing 'count(ALERTS{alertstate="firing"}) or vector(0)', eval_time: 15m, exp_samples: [{labels: '{}', value: %d}]}
+  - {expr: *firing, eval_time: 2h, exp_samples: [{labels: '{}', value: %d}]}
+`, test.name, test.series, test.values, test.soon, test.later)
+	}
+	runRuleTests(t, tests)
 }
 
 func runRuleTests(t *testing.T, tests string) {
