@@ -35,7 +35,11 @@ func (r *release) writeImage(tree, arch string) (_ string, err error) {
 		return "", err
 	}
 	tag := "starling:" + r.version
-	if err := path.AppendImage(img, layout.WithAnnotations(map[string]string{"org.opencontainers.image.ref.name": tag})); err != nil {
+	names := map[string]string{
+		"org.opencontainers.image.ref.name": tag,
+		"io.containerd.image.name":          "docker.io/library/" + tag, // the kubelet looks up the full name
+	}
+	if err := path.AppendImage(img, layout.WithAnnotations(names)); err != nil {
 		return "", err
 	}
 	// Docker does not read the index of OCI images, but a list of its own.
@@ -93,6 +97,7 @@ func (r *release) image(tree, arch string) (v1.Image, error) {
 		// 143.
 		Entrypoint:   []string{"/usr/bin/imapd"},
 		Cmd:          []string{"serve"},
+		StopSignal:   "SIGTERM", // without it, Docker takes each signal for a stop, and ends the restart policy
 		Env:          []string{"PATH=/usr/bin"},
 		ExposedPorts: map[string]struct{}{"143/tcp": {}, "993/tcp": {}},
 		Volumes:      map[string]struct{}{"/etc/imapd": {}, "/var/lib/imapd": {}},
