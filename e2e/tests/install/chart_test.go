@@ -89,16 +89,16 @@ func TestChartConfiguration(t *testing.T) {
 	t.Parallel()
 	const proxy = "[[upstream]]\nname = 'one'\naddress = '127.0.0.1:1'\nusers = ['*']\n"
 	for _, c := range []struct{ config, set, want string }{
-		{withS3, "replicas=9", "postgres [] broadcast true [imap imaps]"},
-		{withS3, "replicas=10", "postgres [] interest true [imap imaps]"},
+		{withS3, "replicas=9", "postgres [] broadcast false [imap imaps]"},
+		{withS3, "replicas=10", "postgres [] interest false [imap imaps]"},
 		{withS3, "autoscaling.maxReplicas=12,service.ports.imap=null", "postgres [] interest true [imaps]"},
-		{"cluster.rebalance = false\nlmtp.trusted = ['10.0.0.0/8']\nsasl.trusted = ['10.0.0.0/8']\n" + withS3,
-			"service.proxyFrom={10.0.0.0/8}", "postgres [] broadcast false [imap+PROXY imaps+PROXY lmtp sasl]"},
-		{proxy + "pop3 = ':995'\n", "replicas=1,service.ports.pop3s=995", "none [] broadcast true [imap imaps pop3s]"},
-		{withS3, "service.ports.managesieve=4190,service.ports.pop3s=995", "postgres [] broadcast true [imap imaps managesieve pop3s]"},
-		{withBlobs, sharedBlobs, "postgres [] broadcast true [imap imaps]"},
-		{withPool, "replicas=5", "none [mail-starling-0 mail-starling-1 mail-starling-2] broadcast true [imap imaps]"},
-		{"director.voters = ['mail-starling-0']\n" + withPool, "replicas=1", "none [mail-starling-0] broadcast true [imap imaps]"},
+		{"cluster.rebalance = true\nlmtp.trusted = ['10.0.0.0/8']\nsasl.trusted = ['10.0.0.0/8']\n" + withS3,
+			"service.proxyFrom={10.0.0.0/8}", "postgres [] broadcast true [imap+PROXY imaps+PROXY lmtp sasl]"},
+		{proxy + "pop3 = ':995'\n", "replicas=1,service.ports.pop3s=995", "none [] broadcast false [imap imaps pop3s]"},
+		{withS3, "service.ports.managesieve=4190,service.ports.pop3s=995", "postgres [] broadcast false [imap imaps managesieve pop3s]"},
+		{withBlobs, sharedBlobs, "postgres [] broadcast false [imap imaps]"},
+		{withPool, "replicas=5", "none [mail-starling-0 mail-starling-1 mail-starling-2] broadcast false [imap imaps]"},
+		{"director.voters = ['mail-starling-0']\n" + withPool, "replicas=1", "none [mail-starling-0] broadcast false [imap imaps]"},
 	} {
 		text := render(t, c.config, "--set", c.set)["ConfigMap"].Data["config.toml"]
 		text = strings.NewReplacer("env:POD_IP", "127.0.0.1", "file:/secrets/dsn", "postgres://127.0.0.1:1/mail").Replace(text)

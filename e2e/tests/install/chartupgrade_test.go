@@ -7,6 +7,8 @@ import (
 	"fmt"
 	"net/http"
 	"path/filepath"
+	"regexp"
+	"slices"
 	"strings"
 	"testing"
 
@@ -15,7 +17,7 @@ import (
 
 const (
 	statefulSetPath = "/apis/apps/v1/namespaces/mail/statefulsets/mail-starling"
-	configMapPath   = "/api/v1/namespaces/mail/configmaps/mail-starling"
+	configMapsPath  = "/api/v1/namespaces/mail/configmaps"
 )
 
 // A chartRelease is the chart's release on an API server.
@@ -48,7 +50,7 @@ func (r chartRelease) refuse(values, want string) {
 	if err == nil || !strings.Contains(out, want) {
 		r.t.Fatalf("%s: %v, want %q:\n%s", values, err, want, out)
 	}
-	if strings.Contains(string(r.must(r.t, configMapPath, "")), "log_level") {
+	if strings.Contains(string(r.must(r.t, configMapsPath, "")), "log_level") {
 		r.t.Fatalf("%s: a part of the refused upgrade was applied", values)
 	}
 }
@@ -109,6 +111,53 @@ func TestChartUpgrades(t *testing.T) {
 	r.refuse("data.size=1.5Gi,replicas=4", "Set replicas=6")
 	r.change(http.MethodDelete, statefulSetPath, "")
 	r.refuse("data.size=2Gi", "from 7 pods to 3")
+}
+
+// TestChartKeepsMountedConfigurations: an upgrade neither changes nor deletes a ConfigMap that a pod
+// mounts, also one of the released chart, and it deletes the others.
+func TestChartKeepsMountedConfigurations(t *testing.T) {
+	e2e.SkipIfShort(t)
+	t.Parallel()
+	r := chartRelease{startAPIServer(t), t}
+	r.must(t, "/api/v1/namespaces", "metadata: {name: mail}")
+	apply := func(directory, command, greeting string) {
+		t.Helper()
+		out, err := helmWith(t, directory, command, "server.greeting = '"+greeting+"'\n"+withPool, "--kubeconfig", r.kubeconfig)
+		if err != nil {
+			t.Fatalf("%v\n%s", err, out)
+		}
+	}
+	// startPod acts as the controller of the StatefulSet, and returns the pod's ConfigMap.
+	startPod := func(name string) string {
+		t.Helper()
+		mounted := regexp.MustCompile(`"configMap":\{"name":"([^"]+)"`).FindSubmatch(r.must(t, statefulSetPath, ""))[1]
+		r.must(t, "/api/v1/namespaces/mail/pods", fmt.Sprintf(
+			"{metadata: {name: %s}, spec: {containers: [{name: c, image: i}], volumes: [{name: config, configMap: {name: %s}}]}}", name, mounted))
+		return configMapsPath + "/" + string(mounted)
+	}
+	wantGreetings := func(path, want string) {
+		t.Helper()
+		got := regexp.MustCompile(`config-\d`).FindAllString(string(r.must(t, path, "")), -1)
+		slices.Sort(got)
+		if strings.Join(got, " ") != want {
+			t.Fatalf("%s has %v, want %s", path, got, want)
+		}
+	}
+
+	apply(filepath.Join(e2e.ReleasedSource(t, "909ac083"), "packaging/helm/starling"), "install", "config-1")
+	first := startPod("mail-starling-0")
+	apply(chart, "upgrade", "config-2")
+	second := startPod("mail-starling-1")
+	for _, greeting := range []string{"config-3", "config-4", "config-5"} {
+		apply(chart, "upgrade", greeting)
+	}
+	wantGreetings(first, "config-1")
+	wantGreetings(second, "config-2")
+	wantGreetings(configMapsPath, "config-1 config-2 config-4 config-5")
+
+	r.change(http.MethodDelete, "/api/v1/namespaces/mail/pods", "")
+	apply(chart, "upgrade", "config-5")
+	wantGreetings(configMapsPath, "config-5 config-5")
 }
 
 // TestChartWithoutCluster: a rendered manifest leaves the number of replicas to an autoscaler, since

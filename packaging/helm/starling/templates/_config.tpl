@@ -50,6 +50,20 @@
 {{- toToml $config -}}
 {{- end }}
 
+{{/* The files of /etc/imapd, as the data of a ConfigMap. */}}
+{{- define "starling.files" -}}
+config.toml: |
+  {{- include "starling.config" . | nindent 2 }}
+{{- with include "starling.siteRules" . }}
+before.sieve: {{ toJson . }}
+{{- end }}
+{{- end }}
+
+{{/* The ConfigMap that new pods mount. Its name changes with its files. */}}
+{{- define "starling.configName" -}}
+{{ include "starling.name" . }}-{{ include "starling.files" . | sha256sum | trunc 10 }}
+{{- end }}
+
 {{/* With --reuse-values, the values of an older chart have no sieve. */}}
 {{- define "starling.siteRules" -}}
 {{- (.Values.sieve | default dict).before | default "" -}}
@@ -92,7 +106,9 @@ cluster_name = "{{ include "starling.name" . }}"
 keys_file = "/secrets/cluster.keys"
 advertise_gossip = "env:POD_IP"
 join = ["{{ include "starling.name" . }}-nodes.{{ .Release.Namespace }}.svc"]
-rebalance = true
+# kube-proxy picks pods at random, so few released clients reach the emptiest one. Only an autoscaler
+# needs this: its new pods must take load from the others.
+rebalance = {{ gt (int .Values.autoscaling.maxReplicas) 0 }}
 rebalance_rate = 15
 mode = "{{ ternary "interest" "broadcast" (ge (max .Values.replicas .Values.autoscaling.maxReplicas) 10) }}"
 

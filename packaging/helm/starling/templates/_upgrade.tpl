@@ -54,6 +54,30 @@ before anything is applied. `helm template` has no cluster, and finds no objects
 {{- $replicas -}}
 {{- end }}
 
+{{/* The data of the ConfigMaps that the release's pods or its StatefulSet mount now, by name, as JSON. */}}
+{{- define "starling.mountedConfigs" -}}
+{{- $name := include "starling.name" . -}}
+{{- $specs := list -}}
+{{- with lookup "apps/v1" "StatefulSet" .Release.Namespace $name -}}
+  {{- $specs = append $specs .spec.template.spec -}}
+{{- end -}}
+{{- /* An installation does not need the right to list pods. */ -}}
+{{- if lookup "v1" "ConfigMap" .Release.Namespace $name -}}
+  {{- range (lookup "v1" "Pod" .Release.Namespace "").items -}}
+    {{- if regexMatch (printf "^%s-[0-9]+$" $name) .metadata.name }}{{ $specs = append $specs .spec }}{{ end -}}
+  {{- end -}}
+{{- end -}}
+{{- $mounted := dict -}}
+{{- range $specs -}}
+  {{- range .volumes -}}
+    {{- if and (eq .name "config") .configMap -}}
+      {{- with lookup "v1" "ConfigMap" $.Release.Namespace .configMap.name }}{{ $_ := set $mounted .metadata.name .data }}{{ end -}}
+    {{- end -}}
+  {{- end -}}
+{{- end -}}
+{{- toJson $mounted -}}
+{{- end }}
+
 {{/* Kubernetes refuses a changed volume claim template, but only after Helm has applied other objects. */}}
 {{- define "starling.checkVolume" -}}
 {{- $name := include "starling.name" . -}}

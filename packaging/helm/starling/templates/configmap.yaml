@@ -10,9 +10,10 @@ metadata:
     # The next upgrade sees by this whether the value was lowered, also without the StatefulSet.
     starling/replicas: {{ .Values.replicas | toString | quote }}
 data:
-  config.toml: |
-    {{- include "starling.config" . | nindent 4 }}
-  {{- with include "starling.siteRules" . }}
-  before.sieve: {{ toJson . }}
+  {{- /* Pods of the charts up to 0.18.0 mount this ConfigMap. Later ones do not: see podconfig.yaml. */}}
+  {{- with get (include "starling.mountedConfigs" . | fromJson) (include "starling.name" .) }}
+  {{- toJson . | nindent 2 }}
+  {{- else }}
+  {{- include "starling.files" . | nindent 2 }}
   {{- end }}
 {{- end }}

@@ -113,6 +113,7 @@ containers:
       httpGet: { path: /healthz, port: admin }
       timeoutSeconds: 5
       failureThreshold: 6
+      terminationGracePeriodSeconds: 10 # a node that hangs cannot drain
     readinessProbe:
       httpGet: { path: /readyz, port: admin }
       periodSeconds: 2
@@ -135,7 +136,7 @@ containers:
       {{- end }}
 volumes:
   - name: config
-    configMap: { name: {{ include "starling.name" . }} }
+    configMap: { name: {{ include "starling.configName" . }} }
   - name: secrets
     secret: { secretName: {{ .Values.secretName | default (include "starling.name" .) | quote }}, defaultMode: 0440 }
   - name: tls
