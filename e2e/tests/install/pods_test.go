@@ -37,7 +37,7 @@ func TestPods(t *testing.T) {
 	t.Parallel()
 	e2e.Conda(t, "helm")
 	idlers, _ := strconv.Atoi(os.Getenv("STARLING_PODS"))
-	full, settings := idlers > 0, "auth.argon2_memory = '8KiB'\nauth.argon2_time = 1\n"
+	full, settings := idlers > 0, "auth.argon2_memory = '8KiB'\nauth.argon2_time = 1\ncluster.rebalance = true\n"
 	if !full {
 		// A lower rate leaves room for a machine that stalls. Four nodes must still share it.
 		idlers, settings = 90, settings+"server.drain_delay = '2s'\nserver.drain_group = 20\ndirector.lease = '5s'\n"
@@ -62,7 +62,7 @@ store.s3 = { endpoint = %q, bucket = %q, region = 'us-east-1', access_key = %q, 
 		a.step("3 to 6", func() { k.scale(6) })
 		a.step("6 to 2", func() { k.scale(2) })
 		a.step("rolling replacement", k.roll)
-		a.crash()
+		a.crash(k)
 	})
 	t.Run("pool", func(t *testing.T) {
 		t.Parallel()
@@ -81,7 +81,7 @@ upstream = [{ name = 'pool', servers = [%q], users = ['*'], tls = 'none', plaint
 		}
 		a.step("rolling replacement", k.roll)
 		if full {
-			a.crash()
+			a.crash(k)
 		}
 	})
 }
@@ -128,13 +128,53 @@ func tenants(idlers int) string {
 	return list
 }
 
+// services are the ways by which clients reach the pods.
+type services interface {
+	// dialIMAP returns a connection for a user that awaits the TLS handshake, and its pod.
+	dialIMAP(ctx context.Context, user int) (net.Conn, *pod, error)
+	// lmtpAddress is empty if no pod takes mail by LMTP now.
+	lmtpAddress() string
+	// spread returns the number of clients on each pod, or nil if they need not be even. at has the
+	// pod of each idle client.
+	spread(at []*pod) []int
+}
+
+// dialIMAP connects to the next pod, as a load balancer with the PROXY protocol does.
+func (k *kubelet) dialIMAP(ctx context.Context, user int) (net.Conn, *pod, error) {
+	p := k.next()
+	if p == nil {
+		return nil, nil, errors.New("no pod is ready")
+	}
+	nc, err := new(net.Dialer).DialContext(ctx, "tcp", k.address(p, "imaps"))
+	if err != nil {
+		return nil, nil, err
+	}
+	fmt.Fprintf(nc, "PROXY TCP4 127.1.%d.%d %s 40000 993\r\n", user/256, user%256, p.addr)
+	return nc, p, nil
+}
+
+func (k *kubelet) lmtpAddress() string {
+	p := k.next()
+	if p == nil {
+		return ""
+	}
+	return k.address(p, "lmtp")
+}
+
+func (k *kubelet) spread(at []*pod) (load []int) {
+	for _, p := range k.pods {
+		load = append(load, len(slices.DeleteFunc(slices.Clone(at), func(other *pod) bool { return other != p })))
+	}
+	return load
+}
+
 // An audience is idle clients and writers, which connect by the Services, and again when their
 // connection ends.
 type audience struct {
-	t       *testing.T
-	k       *kubelet
-	tls     *tls.Config
-	writing sync.RWMutex // a writer holds it for reading
+	t        *testing.T
+	services services
+	tls      *tls.Config
+	writing  sync.RWMutex // a writer holds it for reading
 
 	mu      sync.Mutex
 	at      []*pod           // for each idle client; nil while it connects
@@ -145,8 +185,8 @@ type audience struct {
 	crashed *pod             // need not say BYE
 }
 
-func newAudience(t *testing.T, k *kubelet, roots *x509.CertPool, idlers int) *audience {
-	a := &audience{t: t, k: k, tls: &tls.Config{RootCAs: roots, ServerName: "localhost"}, at: make([]*pod, idlers), exists: make([]int, idlers), written: make(map[int][]string)}
+func newAudience(t *testing.T, s services, roots *x509.CertPool, idlers int) *audience {
+	a := &audience{t: t, services: s, tls: &tls.Config{RootCAs: roots, ServerName: "localhost"}, at: make([]*pod, idlers), exists: make([]int, idlers), written: make(map[int][]string)}
 	ctx := t.Context()
 	var clients sync.WaitGroup
 	t.Cleanup(clients.Wait)
@@ -178,18 +218,13 @@ func newAudience(t *testing.T, k *kubelet, roots *x509.CertPool, idlers int) *au
 	return a
 }
 
-// login connects a user to the next pod, as a load balancer with the PROXY protocol does.
+// login connects a user to a pod.
 func (a *audience) login(ctx context.Context, user int) (*e2e.Raw, *pod, error) {
-	p := a.k.next()
-	if p == nil {
-		return nil, nil, errors.New("no pod is ready")
-	}
-	nc, err := new(net.Dialer).DialContext(ctx, "tcp", a.k.address(p, "imaps"))
+	nc, p, err := a.services.dialIMAP(ctx, user)
 	if err != nil {
 		return nil, nil, err
 	}
 	context.AfterFunc(ctx, func() { nc.Close() })
-	fmt.Fprintf(nc, "PROXY TCP4 127.1.%d.%d %s 40000 993\r\n", user/256, user%256, p.addr)
 	secure := tls.Client(nc, a.tls)
 	c := e2e.NewRaw(secure)
 	_, err = c.Try(fmt.Sprintf("LOGIN %q %q", tenant(user), e2e.Password))
@@ -247,9 +282,10 @@ func (a *audience) write(ctx context.Context, user int, subject string, lmtp, la
 		text = e2e.WithAttachment(subject, data)
 	}
 	var err error
-	if p := a.k.next(); lmtp && p != nil && a.k.address(p, "lmtp") != "" {
+	address := a.services.lmtpAddress()
+	if lmtp && address != "" {
 		var l *e2e.LMTPClient
-		if l, err = e2e.DialLMTP(a.k.address(p, "lmtp")); err == nil {
+		if l, err = e2e.DialLMTP(address); err == nil {
 			defer l.Close()
 			err = errors.Join(l.Say(250, "MAIL FROM:<>"), l.Say(250, "RCPT TO:<"+tenant(user)+">"), l.Say(354, "DATA"), l.Say(250, text+"."))
 		}
@@ -266,8 +302,9 @@ func (a *audience) write(ctx context.Context, user int, subject string, lmtp, la
 	}
 }
 
-// step changes the pods, waits until the load is even, and checks mail and notifications.
-func (a *audience) step(name string, change func()) {
+// step changes the pods, waits until the load is even, and checks mail and notifications. It
+// returns the number of reconnections.
+func (a *audience) step(name string, change func()) int {
 	a.t.Helper()
 	began := time.Now()
 	change()
@@ -290,36 +327,58 @@ func (a *audience) step(name string, change func()) {
 	if float64(peak) > 50*(1+stall.Seconds()) && a.crashed == nil {
 		a.t.Errorf("%s: %d reconnections in one second, with stalls of up to %v", name, peak, stall)
 	}
-	a.t.Logf("%s: took %.1f s, even after %.0f s %v, %d reconnections, at most %d a second, %d mails so far",
-		name, changed.Seconds(), even.Seconds(), load, len(left), peak, a.audit())
+	mails := a.audit()
+	a.t.Logf("%s: took %.1f s, settled after %.0f s %v, %d reconnections, at most %d a second, %d mails so far",
+		name, changed.Seconds(), even.Seconds(), load, len(left), peak, mails)
+	return len(left)
+}
+
+// expectCrash allows a pod to end connections without BYE, and all at once. nil allows it to none.
+func (a *audience) expectCrash(p *pod) {
+	a.mu.Lock()
+	defer a.mu.Unlock()
+	a.crashed = p
 }
 
 // crash kills a pod, which returns at once at another address.
-func (a *audience) crash() {
+func (a *audience) crash(k *kubelet) {
 	a.step("kill -9", func() {
-		a.mu.Lock()
-		a.crashed = a.k.pods[0]
-		a.mu.Unlock()
-		a.crashed.Kill()
-		a.k.start(0)
-		a.k.awaitReady()
+		a.expectCrash(k.pods[0])
+		k.pods[0].Kill()
+		k.start(0)
+		k.awaitReady()
 	})
 }
 
-// load returns the idle clients of each pod, and an error unless all are within a fifth of the mean.
-// The nodes also count the two writers.
-func (a *audience) load() (load []int, err error) {
+// load returns the clients of each pod, and an error unless all are connected, and the pods are within
+// a fifth of the mean. The nodes also count the two writers.
+func (a *audience) load() ([]int, error) {
+	a.mu.Lock()
+	at := slices.Clone(a.at)
+	a.mu.Unlock()
+	if slices.Contains(at, nil) {
+		return nil, errors.New("some clients are not connected")
+	}
+	load := a.services.spread(at)
+	connected := 0
+	for _, n := range load {
+		connected += n
+		mean := len(at) / len(load)
+		if max(n-mean, mean-n) > mean/5+2 {
+			return load, fmt.Errorf("the pods have %v clients", load)
+		}
+	}
+	if load != nil && connected < len(at) {
+		return load, fmt.Errorf("the pods have only %v clients", load)
+	}
+	return load, nil
+}
+
+// acknowledged returns the subjects of a user's mails.
+func (a *audience) acknowledged(user int) []string {
 	a.mu.Lock()
 	defer a.mu.Unlock()
-	mean, connected, even := len(a.at)/len(a.k.pods), 0, true
-	for _, p := range a.k.pods {
-		n := len(slices.DeleteFunc(slices.Clone(a.at), func(at *pod) bool { return at != p }))
-		load, connected, even = append(load, n), connected+n, even && max(n-mean, mean-n) <= mean/5+2
-	}
-	if connected < len(a.at) || !even {
-		err = fmt.Errorf("the pods have %v clients", load)
-	}
-	return load, err
+	return slices.Clone(a.written[user])
 }
 
 // audit stops the writers, and reads all mail. Each idle client must come to know it, without a
