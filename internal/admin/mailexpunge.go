@@ -17,27 +17,32 @@ const withdrawn imap.Flag = "$Withdrawn"
 // marks them. If the mailbox has no room for another keyword, the messages become drafts, because
 // stores delete drafts for good.
 func withdraw(ctx context.Context, store mailstore.Store, box mailbox.ID, uids imap.UIDSet) (*mailbox.Change, error) {
-	change, err := flagAndExpunge(ctx, store, box, uids, mailbox.NewFlags(imap.FlagDeleted, withdrawn))
-	if kind := mailbox.KindOf(err); kind == mailbox.OverQuota || kind == mailbox.Limit {
-		return flagAndExpunge(ctx, store, box, uids, mailbox.Flags{System: mailbox.Deleted | mailbox.Draft})
-	}
-	return change, err
+	return flagAndExpunge(ctx, store, box, uids, func(ctx context.Context) error {
+		m := mailIn(store)
+		err := m.ChangeFlags(ctx, box, uids, mailbox.NewFlags(imap.FlagDeleted, withdrawn), mailbox.Flags{})
+		if kind := mailbox.KindOf(err); kind != mailbox.OverQuota && kind != mailbox.Limit {
+			return err
+		}
+		return m.ChangeFlags(ctx, box, uids, mailbox.Flags{System: mailbox.Deleted | mailbox.Draft}, mailbox.Flags{})
+	})
 }
 
 func expunge(ctx context.Context, store mailstore.Store, box mailbox.ID, uids imap.UIDSet) (*mailbox.Change, error) {
-	return flagAndExpunge(ctx, store, box, uids, mailbox.Flags{System: mailbox.Deleted})
+	return flagAndExpunge(ctx, store, box, uids, func(ctx context.Context) error {
+		return mailIn(store).ChangeFlags(ctx, box, uids, mailbox.Flags{System: mailbox.Deleted}, mailbox.Flags{})
+	})
 }
 
-// flagAndExpunge adds flags, which include \Deleted, and expunges the messages. Once it has begun, the
+// flagAndExpunge calls flag, which must set \Deleted, and expunges the messages. Once it has begun, the
 // end of ctx does not stop it, because that would leave the flags on live messages.
 func flagAndExpunge(
-	ctx context.Context, store mailstore.Store, box mailbox.ID, uids imap.UIDSet, add mailbox.Flags,
+	ctx context.Context, store mailstore.Store, box mailbox.ID, uids imap.UIDSet, flag func(context.Context) error,
 ) (*mailbox.Change, error) {
 	if ctx.Err() != nil {
 		return nil, context.Cause(ctx)
 	}
 	ctx = context.WithoutCancel(ctx)
-	if err := mailIn(store).ChangeFlags(ctx, box, uids, add, mailbox.Flags{}); err != nil {
+	if err := flag(ctx); err != nil {
 		return nil, err
 	}
 	return store.Expunge(asActor(ctx, "mail expunge"), box, uids)
