@@ -22,8 +22,8 @@ all errors in a file. The page is generated from the package "config" by "make r
 
 - A name such as "imap.max_per_user" means the key "max_per_user" in the table "[imap]". A table in
   double brackets can appear several times, or be written as a list of inline tables.
-- "imapd reload" reloads the file, as "systemctl reload imapd" and SIGHUP do. It names changed keys that need
-  a restart.
+- "imapd reload", "systemctl reload imapd" or SIGHUP reloads the file. The command and the log name
+  any changed keys that need a restart.
 - Durations are strings such as "20ms", "30s", "1h30m" or "7d", and sizes such as "512", "64KiB" or
   "10GiB". Keys whose default is "none" have no limit unless you set one.
 - Any value can be read from elsewhere: "env:NAME" is the value of an environment variable, and

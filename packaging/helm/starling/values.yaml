@@ -79,7 +79,7 @@ consoleService:
 drainSeconds: 120
 
 autoscaling:
-  # The largest number of nodes. 0: no autoscaling.
+  # The largest number of nodes. 0: no autoscaling. Autoscaling turns on cluster.rebalance.
   maxReplicas: 0
   # The aim for the use of CPU, in percent of resources.requests.cpu.
   cpuPercent: 70
