@@ -44,7 +44,7 @@ func (a *app) control() (*control, error) {
 		return nil, err
 	}
 	a.warnIfSilent(ctx, s, silenceWarning)
-	a.opened = &control{s, ctx, stop}
+	a.opened = &control{s.ForCommand(&a.subjects), ctx, stop}
 	return a.opened, nil
 }
 

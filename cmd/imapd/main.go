@@ -21,6 +21,7 @@ import (
 
 	"github.com/spf13/cobra"
 
+	"github.com/starling-mail/starling/internal/admin"
 	"github.com/starling-mail/starling/internal/auth"
 	"github.com/starling-mail/starling/internal/base/usage"
 	"github.com/starling-mail/starling/internal/config"
@@ -120,6 +121,7 @@ type app struct {
 	json           bool   // the flag --json
 	nagios         bool   // the flag --nagios
 	opened         *control
+	subjects       admin.Subjects // outlasts endControl
 }
 
 // configVariable is the environment variable that replaces the default of --config.

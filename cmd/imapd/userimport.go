@@ -110,8 +110,12 @@ func (a *app) importUserList(list *userlist.List, f userImport) error {
 			}
 		}
 		if err != nil {
+			next := auth.SkipExisting
+			if existing == auth.UpdateExisting { // "skip" would leave out the remaining changes
+				next = existing
+			}
 			return fmt.Errorf("%w\nImported so far: %s. "+
-				"To continue, run the command again with --existing skip", err, display.Count(done, "user"))
+				"To continue, run the command again with --existing %s", err, display.Count(done, "user"), next)
 		}
 		done += len(batch)
 		show.add("users", int64(len(batch)))

@@ -44,7 +44,7 @@ func (o farDates) each(ctx context.Context, s *Service, report func(time.Time)) 
 func TestResultThatCannotBeEncoded(t *testing.T) {
 	for _, h := range []handler{lists[farDates]("GET /", ""), reports[farDates]("GET /", ""), answers[farDates]("GET /", "")} {
 		w := httptest.NewRecorder()
-		h.serve(nil, &h, w, httptest.NewRequest("GET", "/", nil))
+		h.serve(new(Service), &h, w, httptest.NewRequest("GET", "/", nil))
 		if got := w.Body.String(); strings.Contains(got, `"done"`) || !strings.Contains(got, "year") {
 			t.Errorf("got %q, want the error", got)
 		}

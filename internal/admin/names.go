@@ -6,7 +6,6 @@ import (
 	"slices"
 
 	"github.com/starling-mail/starling/internal/admin/addresslist"
-	"github.com/starling-mail/starling/internal/auth"
 	"github.com/starling-mail/starling/mailbox"
 )
 
@@ -28,35 +27,6 @@ func (s *Service) checkNewNames(ctx context.Context, names ...string) error {
 		}
 		if err != nil {
 			return err
-		}
-	}
-	return nil
-}
-
-// moveNameRights gives the rights of former names to the new ones. Rights that were given to an
-// account need no move.
-func (s *Service) moveNameRights(ctx context.Context, renamed ...auth.Renamed) error {
-	newName := make(map[string]string, len(renamed))
-	for _, r := range renamed {
-		newName[r.From] = r.To
-	}
-	acl, err := s.Store.ACL(ctx)
-	if err != nil {
-		return err
-	}
-	for _, g := range acl.Grants {
-		to, found := newName[g.To.Group]
-		if !found || mailbox.IsGroup(g.To.Group) || mailbox.IsGroup(to) || g.OwnerName == "" {
-			continue
-		}
-		changes := []mailbox.RightsChange{
-			{Mailbox: g.Mailbox, Owner: g.Owner, To: mailbox.Grantee{Group: to}, Add: g.Rights},
-			{Mailbox: g.Mailbox, Owner: g.Owner, To: g.To, Remove: g.Rights},
-		}
-		for _, c := range changes {
-			if err := s.Store.ChangeRights(ctx, c); err != nil {
-				return err
-			}
 		}
 	}
 	return nil

@@ -13,6 +13,7 @@ import (
 	"regexp"
 	"strconv"
 	"strings"
+	"sync"
 
 	"github.com/emersion/go-imap/v2"
 
@@ -21,7 +22,8 @@ import (
 
 // An Operation is one command of an administrator: a request whose answer has the type Out. Each
 // one has a row in the table operations. Names of users in a request need not be normalised. They may
-// be aliases, except in operations that change the account or export its mail.
+// be aliases, except in operations that change the account or export its mail. The user in its field User is its
+// subject (subject.go).
 type Operation[Out any] interface {
 	do(ctx context.Context, s *Service) (Out, error)
 }
@@ -38,10 +40,12 @@ type None struct{}
 // Do carries out an operation. Errors carry a mailbox.Kind.
 func (s *Service) Do[Out any](ctx context.Context, o Operation[Out]) (Out, error) {
 	if s.server == nil {
-		return o.do(ctx, s)
+		ctx, bound, prepared := prepare(ctx, s, o, s.subjects.accountOf(o))
+		defer func() { s.subjects.note(o, bound.subjectAccount()) }()
+		return prepared.do(ctx, bound)
 	}
 	var out Out
-	resp, err := s.server.send(ctx, o)
+	resp, err := s.server.send(ctx, o, s.subjects)
 	if err != nil {
 		return out, err
 	}
@@ -53,9 +57,11 @@ func (s *Service) Do[Out any](ctx context.Context, o Operation[Out]) (Out, error
 // Each carries out an operation and passes its results to report, one call at a time.
 func (s *Service) Each[Item any](ctx context.Context, o Report[Item], report func(Item)) error {
 	if s.server == nil {
-		return o.each(ctx, s, report)
+		ctx, bound, prepared := prepare(ctx, s, o, s.subjects.accountOf(o))
+		defer func() { s.subjects.note(o, bound.subjectAccount()) }()
+		return prepared.each(ctx, bound, report)
 	}
-	resp, err := s.server.send(ctx, o)
+	resp, err := s.server.send(ctx, o, s.subjects)
 	if err != nil {
 		return err
 	}
@@ -95,11 +101,13 @@ func answers[O Operation[Out], Out any](route, command string) handler {
 			writeError(w, err)
 			return
 		}
-		out, err := o.do(r.Context(), s)
+		ctx, bound, o := prepare(r.Context(), s, o, accountIn(r.Header))
+		out, err := o.do(ctx, bound)
 		if err != nil {
 			writeError(w, err)
 			return
 		}
+		setAccount(w.Header(), bound.subjectAccount())
 		text, err := json.Marshal(out)
 		if err != nil {
 			writeError(w, err)
@@ -132,10 +140,13 @@ func streams[O Report[Item], Item any](route, command string, flushEach bool) ha
 		w.Header().Set("Content-Type", "application/jsonl")
 		out := json.NewEncoder(w)
 		response := http.NewResponseController(w)
-		ctx, stop := context.WithCancel(r.Context())
+		ctx, bound, o := prepare(r.Context(), s, o, accountIn(r.Header))
+		ctx, stop := context.WithCancel(ctx)
 		defer stop()
+		tellAccount := sync.OnceFunc(func() { setAccount(w.Header(), bound.subjectAccount()) })
 		var unsent error // the client has gone, or an item cannot be encoded
-		err := o.each(ctx, s, func(item Item) {
+		err := o.each(ctx, bound, func(item Item) {
+			tellAccount()
 			err := out.Encode(line[Item]{Item: &item})
 			if err == nil && flushEach {
 				err = response.Flush()
@@ -147,6 +158,7 @@ func streams[O Report[Item], Item any](route, command string, flushEach bool) ha
 		})
 		// each may have ended without noticing the failure.
 		err = cmp.Or(unsent, err)
+		tellAccount()
 		out.Encode(line[Item]{Done: err == nil, Err: bodyOf(err)}) // fails only if the client has gone
 		response.Flush()
 	}

@@ -152,3 +152,16 @@ var operations = []handler{
 	{"POST /v1/sieve/test", "", nil, serveSimulate},
 	{"POST /v1/deliver", "", nil, serveDeliver}, // the log already has a line for each delivery
 }
+
+// changesOneUser reports whether an operation completes although its caller has gone. These take a moment, but
+// several commits.
+func changesOneUser(operation any) bool {
+	switch operation.(type) {
+	case NewUser, RenameUser, RemoveUser, RestoreUser, DeleteRemoved:
+	case SetPassword, SetPasswordHash, RemovePassword, SetDisabled, LockUser, AddAppPassword, RevokeAppPassword:
+	case SetAliases, AddAliases, RemoveAliases, SetQuota, ChangeRights, CreateShared:
+	default:
+		return false
+	}
+	return true
+}

@@ -7,6 +7,7 @@ import (
 	"encoding/json"
 	"errors"
 	"fmt"
+	"strings"
 
 	"github.com/emersion/go-imap/v2"
 
@@ -23,6 +24,18 @@ type restoreMark struct {
 	Source  string `json:"source"`            // see userRestorer.fingerprint
 	Folder  string `json:"folder"`            // for messages
 	Resumed bool   `json:"resumed,omitempty"` // another restore has continued the first one
+	// Complete means that only the enabling of the user is left.
+	Complete bool `json:"complete,omitempty"`
+}
+
+// unmarkedPrefix and restoreMark.Source are the password of a new user until the account has its mark. No login matches it.
+const unmarkedPrefix = "{RESTORE}"
+
+// isIncomplete reports whether a user of a backup was being restored when it was made. An administrator who has
+// enabled such a user has accepted the account as it is.
+func isIncomplete(ctx context.Context, backup mailstore.Store, u mailbox.User) bool {
+	mark, _ := markIn(ctx, backup, u.Account) // a damaged backup is still worth restoring
+	return u.Disabled && (mark != nil && !mark.Complete || strings.HasPrefix(u.Password, unmarkedPrefix))
 }
 
 // begin sets r.new: it adds the user, or finds the one that an interrupted restore has left.
@@ -31,43 +44,50 @@ func (r *userRestorer) begin(ctx context.Context, name, folder string) error {
 	if err != nil {
 		return err
 	}
-	mark := &restoreMark{Source: source, Folder: folder}
-	mark.Resumed, err = r.findInterrupted(ctx, name, source)
+	r.mark = restoreMark{Source: source, Folder: folder}
+	r.mark.Resumed, err = r.findInterrupted(ctx, name)
+	if err == nil && !r.mark.Resumed {
+		err = r.addUser(context.WithoutCancel(ctx), name, unmarkedPrefix+source)
+	}
 	if err != nil {
 		return err
 	}
-	if mark.Resumed {
-		return r.setMark(ctx, mark)
+	if err := r.setMark(ctx, &r.mark); err != nil {
+		return r.errIncomplete(err)
 	}
-	if err := r.addUser(ctx, name); err != nil {
-		return err
+	if r.new.Password != unmarkedPrefix+source {
+		return nil
 	}
-	ctx = context.WithoutCancel(ctx) // a user without the mark could not be continued
-	if err := r.setMark(ctx, mark); err != nil {
-		return errors.Join(err, r.to.RemoveUser(ctx, name))
+	r.new.Password = r.old.Password
+	if err := r.to.UpdateUser(ctx, name, mailbox.UserChange{Password: &r.old.Password}); err != nil {
+		return r.errIncomplete(err)
 	}
 	return nil
 }
 
-// findInterrupted sets r.new if a restore from source has left a user with this name.
-func (r *userRestorer) findInterrupted(ctx context.Context, name, source string) (found bool, err error) {
+// findInterrupted sets r.new if a restore from the same source has left a user with this name.
+func (r *userRestorer) findInterrupted(ctx context.Context, name string) (found bool, err error) {
 	u, err := r.to.User(ctx, name)
 	if mailbox.KindOf(err) == mailbox.NonExistent {
 		return false, nil
 	}
-	if err != nil || u.Name != name || !u.Disabled {
+	if err != nil || u.Name != name {
 		return false, err
 	}
-	mark, err := r.markOf(ctx, u.Account)
-	if mark == nil {
+	mark, err := markIn(ctx, r.to, u.Account)
+	if mark == nil && u.Password == unmarkedPrefix+r.mark.Source {
+		mark = &r.mark
+	}
+	if err != nil || mark == nil || !u.Disabled && !mark.Complete {
 		return false, err
 	}
-	if mark.Source != source {
+	if mark.Source != r.mark.Source {
 		text := "the interrupted restore of " + name + " has used another user or backup in " + mark.Folder +
 			`: choose the same one, if necessary with --at, or run "imapd user remove" first`
 		return false, &mailbox.Error{Kind: mailbox.Cannot, Op: opRestoreUser, Text: text}
 	}
 	r.new = u
+	r.mark.Complete = mark.Complete
 	return true, nil
 }
 
@@ -86,14 +106,18 @@ func (r *userRestorer) fingerprint(ctx context.Context) (string, error) {
 	return hex.EncodeToString(hash.Sum(nil)), nil
 }
 
-// finish enables the restored user. The mark goes first, so that it never outlives the restore.
+// finish enables the restored user, and removes the mark.
 func (r *userRestorer) finish(ctx context.Context) error {
 	ctx = context.WithoutCancel(ctx)
-	if err := r.setMark(ctx, nil); err != nil {
+	r.mark.Complete = true
+	if err := r.setMark(ctx, &r.mark); err != nil {
 		return err
 	}
 	r.new.Disabled = r.old.Disabled
-	return r.to.UpdateUser(ctx, r.new.Name, mailbox.UserChange{Disabled: &r.old.Disabled})
+	if err := r.to.UpdateUser(ctx, r.new.Name, mailbox.UserChange{Disabled: &r.old.Disabled}); err != nil {
+		return err
+	}
+	return r.setMark(ctx, nil)
 }
 
 // abort removes the user after a failure, unless a further attempt can continue. It returns the error
@@ -104,7 +128,7 @@ func (r *userRestorer) abort(ctx context.Context, cause error) error {
 	ctx = context.WithoutCancel(ctx)
 	if !interrupted {
 		// A restore that has continued this one may still be running, or have ended.
-		mark, err := r.markOf(ctx, r.new.Account)
+		mark, err := markIn(ctx, r.to, r.new.Account)
 		if mark != nil && !mark.Resumed {
 			return errors.Join(cause, r.to.RemoveUser(ctx, r.new.Name), r.setMark(ctx, nil))
 		}
@@ -112,12 +136,16 @@ func (r *userRestorer) abort(ctx context.Context, cause error) error {
 			return errors.Join(cause, err)
 		}
 	}
+	return r.errIncomplete(cause)
+}
+
+func (r *userRestorer) errIncomplete(cause error) error {
 	return fmt.Errorf("%w; %s is incomplete and disabled: repeat the command to continue", cause, r.new.Name)
 }
 
-// markOf returns the mark of an account, or nil.
-func (r *userRestorer) markOf(ctx context.Context, account mailbox.AccountID) (*restoreMark, error) {
-	list, err := r.to.EntriesOf(ctx, restoreKind, account)
+// markIn returns the mark of an account, or nil.
+func markIn(ctx context.Context, store mailstore.Store, account mailbox.AccountID) (*restoreMark, error) {
+	list, err := store.EntriesOf(ctx, restoreKind, account)
 	if err != nil || len(list) == 0 {
 		return nil, err
 	}

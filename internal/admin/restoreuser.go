@@ -70,8 +70,10 @@ func (o RestoreUserFrom) do(ctx context.Context, s *Service) (_ User, err error)
 	if err := r.begin(ctx, newName, o.Folder); err != nil {
 		return User{}, err
 	}
-	if err := r.run(ctx); err != nil {
-		return User{}, r.abort(ctx, err)
+	if !r.mark.Complete {
+		if err := r.run(ctx); err != nil {
+			return User{}, r.abort(ctx, err)
+		}
 	}
 	if err := r.finish(ctx); err != nil {
 		return User{}, err
@@ -81,6 +83,9 @@ func (o RestoreUserFrom) do(ctx context.Context, s *Service) (_ User, err error)
 	}
 	if err != nil {
 		return User{}, err
+	}
+	if isIncomplete(ctx, backup, old) {
+		r.damage.Add("it was made during a restore of " + name + `, so mail may be missing: remove the user, and choose another backup with --at`)
 	}
 	for _, line := range omissionsOf(backup) {
 		r.damage.Add(line)
@@ -93,12 +98,13 @@ type userRestorer struct {
 	from, to mailstore.Store
 	old, new mailbox.User
 	boxes    map[mailbox.ID]mailbox.ID // the new ID of each mailbox, by the old one
+	mark     restoreMark
 	damage   mailstore.Damage
 }
 
 // addUser adds the disabled user, with the aliases that are still free.
-func (r *userRestorer) addUser(ctx context.Context, name string) (err error) {
-	u := mailbox.User{Name: name, Password: r.old.Password, Admin: r.old.Admin, Disabled: true}
+func (r *userRestorer) addUser(ctx context.Context, name, password string) (err error) {
+	u := mailbox.User{Name: name, Password: password, Admin: r.old.Admin, Disabled: true}
 	for _, alias := range r.old.Aliases {
 		if _, err := r.to.User(ctx, alias); mailbox.KindOf(err) == mailbox.NonExistent && alias != name {
 			u.Aliases = append(u.Aliases, alias)
@@ -264,8 +270,8 @@ func (r *userRestorer) rights(ctx context.Context) error {
 	for _, g := range acl.Grants {
 		c := mailbox.RightsChange{Mailbox: g.Mailbox, Owner: g.Owner, To: g.To, Add: g.Rights}
 		var there bool
-		switch r.old.Account {
-		case g.Owner:
+		switch {
+		case g.Owner == r.old.Account:
 			c.Mailbox, c.Owner = r.boxes[g.Mailbox], r.new.Account
 			if g.Mailbox == mailbox.ID(g.Owner) { // the grantee's answer to the owner's offers
 				c.Mailbox = mailbox.ID(r.new.Account)
@@ -274,8 +280,8 @@ func (r *userRestorer) rights(ctx context.Context) error {
 			if g.To.Group == "" {
 				there, err = r.has(ctx, g.ToName, g.To.User, mailbox.ID{})
 			}
-		case g.To.User:
-			c.To.User = r.new.Account
+		case g.To.User == r.old.Account || r.wasGivenToName(g):
+			c.To = mailbox.Grantee{User: r.new.Account}
 			box := g.Mailbox
 			if box == mailbox.ID(g.Owner) {
 				box = mailbox.ID{}
@@ -297,6 +303,14 @@ func (r *userRestorer) rights(ctx context.Context) error {
 		}
 	}
 	return nil
+}
+
+// wasGivenToName reports whether the old user has had a right by the login name, or by an alias that is restored
+// too. The removal of the old user has taken the right from that name.
+func (r *userRestorer) wasGivenToName(g mailbox.Grant) bool {
+	name := g.To.Group
+	wasOwn := name == r.old.Name || slices.Contains(r.old.Aliases, name) && slices.Contains(r.new.Aliases, name)
+	return wasOwn && !mailbox.IsGroup(name)
 }
 
 // sharedQuotas adds the user to the same shared quotas as in the backup, if they still exist. It

@@ -186,59 +186,6 @@ func (s *Service) group(name string) (string, error) {
 	return s.sharedName(name)
 }
 
-// domainGrants returns the rights that all users of a domain have.
-func (s *Service) domainGrants(ctx context.Context, domain string) ([]mailbox.Grant, error) {
-	group, err := s.group(domain)
-	if err != nil {
-		return nil, err
-	}
-	acl, err := s.Store.ACL(ctx)
-	if err != nil {
-		return nil, err
-	}
-	var grants []mailbox.Grant
-	for _, g := range acl.Grants {
-		if g.To.Group == group {
-			grants = append(grants, g)
-		}
-	}
-	return grants, nil
-}
-
-// copyDomainRights gives the rights that all users of a domain have to the users of another domain.
-func (s *Service) copyDomainRights(ctx context.Context, from, to string) error {
-	grants, err := s.domainGrants(ctx, from)
-	if err != nil {
-		return err
-	}
-	group, err := s.group(to)
-	if err != nil {
-		return err
-	}
-	for _, g := range grants {
-		c := mailbox.RightsChange{Mailbox: g.Mailbox, Owner: g.Owner, To: mailbox.Grantee{Group: group}, Add: g.Rights}
-		if err := s.Store.ChangeRights(ctx, c); err != nil {
-			return err
-		}
-	}
-	return nil
-}
-
-// revokeDomainRights takes away the rights that all users of a domain have.
-func (s *Service) revokeDomainRights(ctx context.Context, domain string) error {
-	grants, err := s.domainGrants(ctx, domain)
-	if err != nil {
-		return err
-	}
-	for _, g := range grants {
-		c := mailbox.RightsChange{Mailbox: g.Mailbox, Owner: g.Owner, To: g.To, Remove: mailbox.AllRights}
-		if err := s.Store.ChangeRights(ctx, c); err != nil {
-			return err
-		}
-	}
-	return nil
-}
-
 // ListGroups returns the groups with names like "$team", sorted by name.
 type ListGroups struct{}
 

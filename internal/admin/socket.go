@@ -89,8 +89,8 @@ type server struct {
 	handlers map[reflect.Type]*handler // by the type of the operation
 }
 
-// send asks the server to carry out an operation.
-func (s *server) send(ctx context.Context, operation any) (*http.Response, error) {
+// send asks the server to carry out an operation. subjects may be nil.
+func (s *server) send(ctx context.Context, operation any, subjects *Subjects) (*http.Response, error) {
 	h := s.handlers[reflect.TypeOf(operation)]
 	method, _, _ := strings.Cut(h.route, " ")
 	b, err := json.Marshal(operation)
@@ -101,17 +101,28 @@ func (s *server) send(ctx context.Context, operation any) (*http.Response, error
 	if strings.HasSuffix(path, "/") { // the server would not know such a route
 		return nil, errNoName
 	}
-	return s.do(ctx, method, path, "application/json", bytes.NewReader(b))
+	header := http.Header{"Content-Type": {"application/json"}}
+	setAccount(header, subjects.accountOf(operation))
+	resp, err := s.request(ctx, method, path, header, bytes.NewReader(b))
+	if err == nil {
+		subjects.note(operation, accountIn(resp.Header))
+	}
+	return resp, err
 }
 
 // do sends a request and returns the response. If the server reports a failure, do returns it as an
 // error. The caller closes the body of the response.
 func (s *server) do(ctx context.Context, method, path, contentType string, body io.Reader) (*http.Response, error) {
+	return s.request(ctx, method, path, http.Header{"Content-Type": {contentType}}, body)
+}
+
+// request is do with any header fields.
+func (s *server) request(ctx context.Context, method, path string, header http.Header, body io.Reader) (*http.Response, error) {
 	req, err := http.NewRequestWithContext(ctx, method, "http://control"+path, body)
 	if err != nil {
 		return nil, err
 	}
-	req.Header.Set("Content-Type", contentType)
+	req.Header = header
 	resp, err := s.http.Do(req)
 	if err != nil {
 		err = errors.Unwrap(err) // without the URL of the url.Error, which means nothing to users

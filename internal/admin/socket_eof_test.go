@@ -25,7 +25,7 @@ func TestServerStops(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	if _, err := c.server.send(t.Context(), StoreFormat{To: 1}); err == nil || !strings.Contains(err.Error(), "repeat the command") {
+	if _, err := c.server.send(t.Context(), StoreFormat{To: 1}, nil); err == nil || !strings.Contains(err.Error(), "repeat the command") {
 		t.Error(err)
 	}
 }

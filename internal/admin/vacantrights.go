@@ -70,7 +70,7 @@ func (s *Service) revokeVacantRights(ctx context.Context, name string) error {
 	for _, g := range grants {
 		_, err := s.Store.User(ctx, name)
 		if mailbox.KindOf(err) == mailbox.NonExistent {
-			err = s.Store.ChangeRights(ctx, mailbox.RightsChange{Mailbox: g.Mailbox, Owner: g.Owner, To: g.To, Remove: g.Rights})
+			err = s.revoke(ctx, g)
 		}
 		if err != nil && mailbox.KindOf(err) != mailbox.NonExistent { // the mailbox may be gone
 			return err

@@ -65,7 +65,7 @@ func TestRelayKnowsEachKey(t *testing.T) {
 		managesieve submission lmtp users keep_separator strip_domain identities login tokens forward_address send_proxy
 		login_interval login_burst login_wait backoff_min backoff_max dial_timeout tls_timeout login_timeout
 		keepalive_timeout oauth master_separator app_passwords`
-	const proxyKeys = "local pop3 managesieve submission send_proxy max_relayed oauth_key_file"
+	const proxyKeys = "local submission send_proxy max_relayed oauth_key_file"
 	const imapKeys = `plaintext_auth max_connections max_per_user max_per_address max_bad_commands login_timeout
 		command_timeout autologout write_timeout keepalive park_after compress unauthenticate id
 		originating_ip_from hide_capabilities`

@@ -129,7 +129,7 @@ func TestServices(t *testing.T) {
 		upstream + "pop3 = \":995\"\n" + listener: "",
 		upstream + listener:                       `f.toml:9: listen[0].protocol: pop3 needs the key pop3 in an [[upstream]] or in [proxy]: the servers to which its clients are passed`,
 		upstream + "lmtp = \"24\"\n":              `f.toml:7: upstream[0].lmtp: "24"; allowed: host:port, or a port of the user's server such as ":995"`,
-		"[proxy]\nmanagesieve = \":4190\"\n":      `f.toml:2: proxy.managesieve: ":4190"; allowed: host:port`,
+		"[proxy]\nsubmission = \":587\"\n":        `f.toml:2: proxy.submission: ":587"; allowed: host:port`,
 	} {
 		_, err := Parse("f.toml", []byte(text))
 		if got := fmt.Sprint(err); err == nil && want != "" || err != nil && got != want {
