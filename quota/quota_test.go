@@ -165,12 +165,12 @@ func TestLimits(t *testing.T) {
 
 // A fakeCounter returns wrong usage for "wrong", no account for "gone", and an error for "broken".
 type fakeCounter struct {
-	names  map[mailbox.AccountID]string
-	mended []string
-	end    context.CancelFunc
+	names    map[mailbox.AccountID]string
+	repaired []string
+	end      context.CancelFunc
 }
 
-func (f *fakeCounter) RecountQuota(ctx context.Context, account mailbox.AccountID, mend bool) (was, is mailbox.QuotaUsage, err error) {
+func (f *fakeCounter) RecountQuota(ctx context.Context, account mailbox.AccountID, repair bool) (was, is mailbox.QuotaUsage, err error) {
 	is = mailbox.QuotaUsage{Storage: 10, Messages: 1}
 	switch name := f.names[account]; name {
 	case "gone":
@@ -181,8 +181,8 @@ func (f *fakeCounter) RecountQuota(ctx context.Context, account mailbox.AccountI
 		f.end()
 		return was, was, &mailbox.Error{Kind: mailbox.Unavailable, Op: "recount", Err: ctx.Err()}
 	case "wrong":
-		if mend {
-			f.mended = append(f.mended, name)
+		if repair {
+			f.repaired = append(f.repaired, name)
 		}
 		return was, is, nil
 	}
@@ -190,7 +190,7 @@ func (f *fakeCounter) RecountQuota(ctx context.Context, account mailbox.AccountI
 }
 
 func TestRecount(t *testing.T) {
-	for _, mend := range []bool{false, true} {
+	for _, repair := range []bool{false, true} {
 		f := &fakeCounter{names: map[mailbox.AccountID]string{}}
 		var users []mailbox.User
 		for _, name := range []string{"right", "wrong", "gone", "broken", "right"} {
@@ -199,7 +199,7 @@ func TestRecount(t *testing.T) {
 			users = append(users, u)
 		}
 		var told []string
-		sum, err := Recount(t.Context(), f, users, mend, func(r Recounted) {
+		sum, err := Recount(t.Context(), f, users, repair, func(r Recounted) {
 			told = append(told, r.User)
 			if r.Wrong() != (r.User == "wrong") || (r.Err != nil) != (r.User == "broken") {
 				t.Errorf("%+v", r)
@@ -208,8 +208,8 @@ func TestRecount(t *testing.T) {
 		if err != nil || sum != (Summary{Accounts: 4, Wrong: 1, Failed: 1}) {
 			t.Errorf("%+v %v", sum, err)
 		}
-		if !slices.Equal(told, []string{"right", "wrong", "broken", "right"}) || (len(f.mended) == 1) != mend {
-			t.Errorf("told %q, mended %q", told, f.mended)
+		if !slices.Equal(told, []string{"right", "wrong", "broken", "right"}) || (len(f.repaired) == 1) != repair {
+			t.Errorf("told %q, repaired %q", told, f.repaired)
 		}
 	}
 }

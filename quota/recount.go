@@ -8,9 +8,9 @@ import (
 
 // A Counter, such as mailstore.Quotas, recounts the messages of an account.
 type Counter interface {
-	// RecountQuota returns the recorded usage and the real one. If mend is true, it also corrects
+	// RecountQuota returns the recorded usage and the real one. If repair is true, it also corrects
 	// the record.
-	RecountQuota(ctx context.Context, account mailbox.AccountID, mend bool) (was, is mailbox.QuotaUsage, err error)
+	RecountQuota(ctx context.Context, account mailbox.AccountID, repair bool) (was, is mailbox.QuotaUsage, err error)
 }
 
 // A Recounted is the result for one user.
@@ -30,17 +30,17 @@ type Summary struct {
 	Failed   int // accounts that could not be counted
 }
 
-// Recount recounts the accounts of users one after the other, and reports each result. If mend is
+// Recount recounts the accounts of users one after the other, and reports each result. If repair is
 // true, it also corrects wrong records. It skips users who were removed meanwhile. Only the end of
 // ctx ends it early; Recount then returns the error of ctx.
-func Recount(ctx context.Context, c Counter, users []mailbox.User, mend bool, report func(Recounted)) (Summary, error) {
+func Recount(ctx context.Context, c Counter, users []mailbox.User, repair bool, report func(Recounted)) (Summary, error) {
 	var sum Summary
 	for _, u := range users {
 		if err := ctx.Err(); err != nil {
 			return sum, err
 		}
 		r := Recounted{User: u.Name}
-		r.Was, r.Is, r.Err = c.RecountQuota(ctx, u.Account, mend)
+		r.Was, r.Is, r.Err = c.RecountQuota(ctx, u.Account, repair)
 		if mailbox.KindOf(r.Err) == mailbox.NonExistent {
 			continue
 		}

@@ -31,17 +31,17 @@ Exit codes: 0 no faults, or all were repaired; 1 failure; 2 wrong usage; 3 fault
   imapd check-store --deep`,
 		Args: noArguments,
 		RunE: func(cmd *cobra.Command, _ []string) error {
-			var mended, lost int
+			var repaired, lost int
 			found := []storeFault{}
 			err := a.each(o, func(f mailstore.Finding) {
-				found = append(found, storeFault{f.What, f.Mended, f.Lost})
+				found = append(found, storeFault{f.What, f.Repaired, f.Lost})
 				note := ""
 				if f.Lost {
 					lost++
 					note = " (mail is lost or damaged)"
 				}
-				if f.Mended {
-					mended++
+				if f.Repaired {
+					repaired++
 					note += " (repaired)"
 				}
 				if !a.json {
@@ -54,9 +54,9 @@ Exit codes: 0 no faults, or all were repaired; 1 failure; 2 wrong usage; 3 fault
 			if a.json {
 				err = printJSON(a.stdout, found)
 			} else {
-				_, err = fmt.Fprintf(a.stdout, "%s, %d repaired, %d with lost mail\n", display.Count(len(found), "fault"), mended, lost)
+				_, err = fmt.Fprintf(a.stdout, "%s, %d repaired, %d with lost mail\n", display.Count(len(found), "fault"), repaired, lost)
 			}
-			if err == nil && len(found) > mended {
+			if err == nil && len(found) > repaired {
 				return &exitError{code: exitFaults}
 			}
 			return err

@@ -231,7 +231,7 @@ this command; 3 with --check: some usage is wrong.`,
 			if err != nil {
 				return err
 			}
-			err = a.each(admin.Recount{Users: users, Mend: !check}, func(r admin.Recounted) {
+			err = a.each(admin.Recount{Users: users, Repair: !check}, func(r admin.Recounted) {
 				switch {
 				case r.Summary != nil:
 					sum = *r.Summary

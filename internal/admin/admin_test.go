@@ -186,7 +186,7 @@ func testQuota(t *testing.T, c *Service) {
 		t.Errorf("%+v %v", q, err)
 	}
 	var reports []Recounted
-	if err := c.Each(ctx, Recount{Mend: true}, func(r Recounted) { reports = append(reports, r) }); err != nil || len(reports) != 2 {
+	if err := c.Each(ctx, Recount{Repair: true}, func(r Recounted) { reports = append(reports, r) }); err != nil || len(reports) != 2 {
 		t.Fatalf("%+v %v", reports, err)
 	}
 	if r := reports[0]; r.User != "alice@example.org" || r.Was != r.Is || r.Err != nil {

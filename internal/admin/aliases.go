@@ -59,7 +59,7 @@ func (s *Service) checkAliases(ctx context.Context, user string, aliases []strin
 
 // editAliases replaces a user's aliases by the result of edit, which must not modify its argument.
 func (s *Service) editAliases(ctx context.Context, user string, edit func(present []string) []string) error {
-	return repeatOvertaken(func() error {
+	return repeatOnConflict(func() error {
 		u, err := s.userByName(ctx, user)
 		if err != nil {
 			return err

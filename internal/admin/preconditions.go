@@ -9,15 +9,15 @@ import (
 	"github.com/starling-mail/starling/mailbox"
 )
 
-// errOvertaken means that another request has changed a user between the checks and the write.
-var errOvertaken = &mailbox.Error{Kind: mailbox.InUse, Op: "change user", Text: "the user was changed at the same moment: try again"}
+// errConflict means that another request has changed a user between the checks and the write.
+var errConflict = &mailbox.Error{Kind: mailbox.InUse, Op: "change user", Text: "the user was changed at the same moment: try again"}
 
-// repeatOvertaken calls attempt again, a few times, while it returns errOvertaken.
-func repeatOvertaken(attempt func() error) (err error) {
+// repeatOnConflict calls attempt again, a few times, while it returns errConflict.
+func repeatOnConflict(attempt func() error) (err error) {
 	const attempts = 10
 	for range attempts {
 		err = attempt()
-		if !errors.Is(err, errOvertaken) {
+		if !errors.Is(err, errConflict) {
 			break
 		}
 	}
@@ -31,7 +31,7 @@ type precondition = func(mailbox.User) error
 func sameNames(before mailbox.User) precondition {
 	return func(u mailbox.User) error {
 		if u.Account != before.Account || !slices.Equal(namesOf(u), namesOf(before)) {
-			return errOvertaken
+			return errConflict
 		}
 		return nil
 	}
@@ -65,7 +65,7 @@ type conditionalStore struct {
 }
 
 func (conditionalStore) AddUser(context.Context, mailbox.User) (mailbox.User, error) {
-	return mailbox.User{}, errOvertaken
+	return mailbox.User{}, errConflict
 }
 
 func (s conditionalStore) UpdateUser(ctx context.Context, name string, c mailbox.UserChange) error {

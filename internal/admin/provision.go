@@ -66,13 +66,13 @@ func (p Provisioner) describe(ctx context.Context, u mailbox.User) (Account, err
 
 // Get returns the account with a login name.
 func (p Provisioner) Get(ctx context.Context, name string) (a Account, err error) {
-	err = repeatOvertaken(func() error {
+	err = repeatOnConflict(func() error {
 		u, err := p.find(ctx, name)
 		if err != nil {
 			return err
 		}
 		a, err = p.describe(ctx, u)
-		return overtakenIfMissing(err)
+		return conflictIfMissing(err)
 	})
 	return a, err
 }
@@ -146,10 +146,10 @@ func (p Provisioner) userPage(ctx context.Context, r mailstore.UserRange) ([]mai
 	return users[:min(len(users), r.Limit)], nil
 }
 
-// on calls change with the user of a target. It begins again if another request has overtaken it, and so
+// on calls change with the user of a target. It begins again after a conflict with another request, and so
 // finds out whether the account is gone.
 func (p Provisioner) on(ctx context.Context, t Target, change func(mailbox.User) error) error {
-	return repeatOvertaken(func() error {
+	return repeatOnConflict(func() error {
 		u, err := p.find(ctx, t.User)
 		if err != nil {
 			return err
@@ -159,9 +159,9 @@ func (p Provisioner) on(ctx context.Context, t Target, change func(mailbox.User)
 		}
 		err = change(u)
 		if mailbox.KindOf(err) == mailbox.Cannot && p.hasLostName(ctx, u) {
-			return errOvertaken // the text may name the next owner
+			return errConflict // the text may name the next owner
 		}
-		return overtakenIfMissing(err)
+		return conflictIfMissing(err)
 	})
 }
 
@@ -170,9 +170,9 @@ func (p Provisioner) hasLostName(ctx context.Context, u mailbox.User) bool {
 	return err == nil && (now.Account != u.Account || now.Name != u.Name)
 }
 
-func overtakenIfMissing(err error) error {
+func conflictIfMissing(err error) error {
 	if mailbox.KindOf(err) == mailbox.NonExistent {
-		return errOvertaken
+		return errConflict
 	}
 	return err
 }
@@ -194,7 +194,7 @@ func (p Provisioner) Remove(ctx context.Context, t Target) error {
 		}
 		sameState := func(now mailbox.User) error {
 			if now.MayLogIn() != u.MayLogIn() {
-				return errOvertaken
+				return errConflict
 			}
 			return t.check(now)
 		}

@@ -68,36 +68,36 @@ var accountChanges = []struct {
 	{"remove", func(ctx context.Context, p Provisioner, t Target) error { return p.Remove(ctx, t) }},
 }
 
-// An overtakingStore calls overtake before one of the lookups and writes of users.
-type overtakingStore struct {
+// An conflictingStore calls overtake before one of the lookups and writes of users.
+type conflictingStore struct {
 	mailstore.Store
 	calls    int // left until then
 	overtake func()
 }
 
-func (s *overtakingStore) count() {
+func (s *conflictingStore) count() {
 	s.calls--
 	if s.calls == 0 {
 		s.overtake()
 	}
 }
 
-func (s *overtakingStore) User(ctx context.Context, name string) (mailbox.User, error) {
+func (s *conflictingStore) User(ctx context.Context, name string) (mailbox.User, error) {
 	s.count()
 	return s.Store.User(ctx, name)
 }
 
-func (s *overtakingStore) UpdateUser(ctx context.Context, name string, c mailbox.UserChange) error {
+func (s *conflictingStore) UpdateUser(ctx context.Context, name string, c mailbox.UserChange) error {
 	s.count()
 	return s.Store.UpdateUser(ctx, name, c)
 }
 
-func (s *overtakingStore) WriteUsers(ctx context.Context, list []mailbox.UserWrite, boxes []mailstore.NewMailbox) error {
+func (s *conflictingStore) WriteUsers(ctx context.Context, list []mailbox.UserWrite, boxes []mailstore.NewMailbox) error {
 	s.count()
 	return s.Store.WriteUsers(ctx, list, boxes)
 }
 
-func (s *overtakingStore) RemoveUserIf(ctx context.Context, name string, check func(mailbox.User) error) error {
+func (s *conflictingStore) RemoveUserIf(ctx context.Context, name string, check func(mailbox.User) error) error {
 	s.count()
 	return s.Store.RemoveUserIf(ctx, name, check)
 }
@@ -113,7 +113,7 @@ func TestLateRequests(t *testing.T) {
 				target := addTarget(t, s, leaver)
 				mustDo(t, s, AddAppPassword{User: leaver, Name: "phone"})
 				var want AccountPage
-				store := &overtakingStore{Store: s.Store, calls: calls, overtake: func() {
+				store := &conflictingStore{Store: s.Store, calls: calls, overtake: func() {
 					mustDo(t, s, RemoveUser{User: leaver})
 					if heir != nil {
 						mustDo(t, s, *heir)

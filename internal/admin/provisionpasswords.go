@@ -32,7 +32,7 @@ func (p Provisioner) AddAppPassword(ctx context.Context, t Target, wanted mailbo
 		}
 		made, err = AddAppPassword{User: t.User, AppPassword: wanted}.do(ctx, p.s.onlyIf(both(t.check, hasRoom)))
 		if mailbox.KindOf(err) == mailbox.AlreadyExists {
-			return errOvertaken
+			return errConflict
 		}
 		return err
 	})
@@ -46,7 +46,7 @@ func (p Provisioner) AddAppPassword(ctx context.Context, t Target, wanted mailbo
 func (p Provisioner) RevokeAppPassword(ctx context.Context, t Target, name string) error {
 	stillThere := func(u mailbox.User) error {
 		if !hasAppPassword(u, name) { // a second revocation would end sessions again
-			return errOvertaken
+			return errConflict
 		}
 		return nil
 	}

@@ -175,7 +175,7 @@ func (p Provisioner) checkUntaken(ctx context.Context, u mailbox.User, name stri
 	case err != nil:
 		return err
 	case holder.Account == u.Account: // by the same request, sent twice
-		return errOvertaken
+		return errConflict
 	case holder.Name == name && holder.Admin:
 		return checkUnprotected(holder)
 	}

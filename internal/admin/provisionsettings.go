@@ -66,7 +66,7 @@ func (p Provisioner) Add(ctx context.Context, typed string, c Settings) (Account
 	}
 	w.Added = new(mailbox.User)
 	if err := p.write(ctx, w, gained); err != nil {
-		return Account{}, overtakenIfMissing(err)
+		return Account{}, conflictIfMissing(err)
 	}
 	return p.reread(ctx, Target{User: name, Account: w.Added.Account}) // the name may have its next owner by now
 }
@@ -194,5 +194,5 @@ func takenIfExists(err error, isNew bool) error {
 	case isNew:
 		return &CodedError{CodeNameTaken, "the name or an alias is taken"}
 	}
-	return errOvertaken
+	return errConflict
 }

@@ -95,8 +95,8 @@ func (o SetQuota) do(ctx context.Context, s *Service) (None, error) {
 // Recount counts the mail of the given users, or of all users if the list is empty, and reports the
 // result for each user, at the end the summary.
 type Recount struct {
-	Users []string `json:"users"`
-	Mend  bool     `json:"mend"` // correct wrong counts
+	Users  []string `json:"users"`
+	Repair bool     `json:"mend"` // correct wrong counts
 }
 
 // A Recounted is the result of a Recount for one user, or the summary.
@@ -112,7 +112,7 @@ func (o Recount) each(ctx context.Context, s *Service, report func(Recounted)) e
 	if err != nil {
 		return err
 	}
-	sum, err := quota.Recount(ctx, s.Store, users, o.Mend, func(r quota.Recounted) {
+	sum, err := quota.Recount(ctx, s.Store, users, o.Repair, func(r quota.Recounted) {
 		report(Recounted{User: r.User, Was: r.Was, Is: r.Is, Err: bodyOf(r.Err)})
 	})
 	report(Recounted{Summary: &sum})

@@ -52,7 +52,7 @@ func TestCopyDomainQuota(t *testing.T) {
 
 // TestRecountOfEmptyName: an unset variable in a script must not select all users.
 func TestRecountOfEmptyName(t *testing.T) {
-	if err := newService(t).Each(t.Context(), Recount{Users: []string{""}, Mend: true}, func(Recounted) {}); err == nil {
+	if err := newService(t).Each(t.Context(), Recount{Users: []string{""}, Repair: true}, func(Recounted) {}); err == nil {
 		t.Error("the empty name was accepted")
 	}
 }

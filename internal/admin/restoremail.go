@@ -42,8 +42,12 @@ func (s *Service) restoreFromBackup(ctx context.Context, w MailWork, report func
 	r := restorer{work: w, from: backup, to: s.Store}
 	err = find.each(ctx, finder, func(x MailReport) { // one call at a time
 		if len(x.Messages) > 0 {
-			var err error
-			x.Count, x.Messages, x.LeftOut, err = r.restore(ctx, x)
+			err := w.checkNoMigration(ctx, s, x.User)
+			if err == nil {
+				x.Count, x.Messages, x.LeftOut, err = r.restore(ctx, x)
+			} else {
+				x.Count, x.Messages = 0, nil
+			}
 			if err != nil {
 				x.Error = err.Error()
 			} else if x.Count+x.LeftOut == 0 {

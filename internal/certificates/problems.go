@@ -62,10 +62,10 @@ func (set *Set) LogProblems(log zerolog.Logger, expiryWarning time.Duration) {
 	}
 }
 
-// Hazards names the faulty pairs in the status.
-func (set *Set) Hazards() (list []status.Hazard) {
+// Reported names the faulty pairs in the status.
+func (set *Set) Problems() (list []status.ReportedProblem) {
 	for _, f := range firstReported(set.pairs().faulty) {
-		list = append(list, status.Hazard{
+		list = append(list, status.ReportedProblem{
 			Kind:    status.ReloadFailed,
 			Subject: f.Cert,
 			Text:    "The certificate " + f.Cert + " cannot be loaded.",

@@ -112,8 +112,8 @@ func TestChangesOfCertificates(t *testing.T) {
 		}
 		s.must(set.Refresh(c))
 		s.wantChoices(set, map[string]string{step.name: step.dir})
-		if hazards := fmt.Sprint(set.Hazards()); !strings.Contains(hazards, step.fault) {
-			t.Errorf("%s is not in the status: %s", step.fault, hazards)
+		if problems := fmt.Sprint(set.Problems()); !strings.Contains(problems, step.fault) {
+			t.Errorf("%s is not in the status: %s", step.fault, problems)
 		}
 	}
 }

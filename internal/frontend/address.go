@@ -3,7 +3,7 @@ package frontend
 import (
 	"net/netip"
 
-	"github.com/starling-mail/starling/internal/telemetry/clientstage"
+	"github.com/starling-mail/starling/internal/frontend/clientstage"
 )
 
 // ChangeAddress counts c, a client of a public Frontend without a login, at another address. It calls

@@ -10,7 +10,7 @@ import (
 	"time"
 
 	"github.com/starling-mail/starling/internal/frontend/admission"
-	"github.com/starling-mail/starling/internal/telemetry/clientstage"
+	"github.com/starling-mail/starling/internal/frontend/clientstage"
 )
 
 // A handshakeFault is the field "reason" of the log line for a failed handshake. The filter for

@@ -6,8 +6,8 @@ import (
 	"time"
 
 	"github.com/starling-mail/starling/internal/frontend/admission"
+	"github.com/starling-mail/starling/internal/frontend/clientstage"
 	"github.com/starling-mail/starling/internal/network/rawio"
-	"github.com/starling-mail/starling/internal/telemetry/clientstage"
 	"github.com/starling-mail/starling/mailbox"
 )
 

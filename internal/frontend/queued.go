@@ -9,8 +9,8 @@ import (
 	"time"
 
 	"github.com/starling-mail/starling/internal/frontend/admission"
+	"github.com/starling-mail/starling/internal/frontend/clientstage"
 	"github.com/starling-mail/starling/internal/network/rawio"
-	"github.com/starling-mail/starling/internal/telemetry/clientstage"
 )
 
 // A queuedClient stands in for a client with implicit TLS until its handshake may begin. It counts towards

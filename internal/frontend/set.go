@@ -11,8 +11,8 @@ import (
 
 	"github.com/starling-mail/starling/internal/base/pause"
 	"github.com/starling-mail/starling/internal/frontend/admission"
+	"github.com/starling-mail/starling/internal/frontend/clientstage"
 	"github.com/starling-mail/starling/internal/network/clientconn"
-	"github.com/starling-mail/starling/internal/telemetry/clientstage"
 	"github.com/starling-mail/starling/mailbox"
 )
 

@@ -9,7 +9,7 @@ import (
 	"syscall"
 	"time"
 
-	"github.com/starling-mail/starling/internal/telemetry/clientstage"
+	"github.com/starling-mail/starling/internal/frontend/clientstage"
 )
 
 // This file records the stages before a client sends credentials.

@@ -13,7 +13,7 @@ import (
 	"github.com/rs/zerolog"
 
 	"github.com/starling-mail/starling/e2e/testhost"
-	"github.com/starling-mail/starling/internal/telemetry/clientstage"
+	"github.com/starling-mail/starling/internal/frontend/clientstage"
 	"github.com/starling-mail/starling/internal/testsupport/testwait"
 )
 

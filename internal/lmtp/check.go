@@ -6,8 +6,8 @@ import (
 
 	"github.com/emersion/go-smtp"
 
-	"github.com/starling-mail/starling/internal/telemetry/callout"
-	"github.com/starling-mail/starling/internal/telemetry/clientstage"
+	"github.com/starling-mail/starling/internal/frontend/callout"
+	"github.com/starling-mail/starling/internal/frontend/clientstage"
 	"github.com/starling-mail/starling/mailbox"
 )
 

@@ -11,8 +11,8 @@ import (
 	"github.com/rs/zerolog"
 
 	"github.com/starling-mail/starling/internal/auth"
+	"github.com/starling-mail/starling/internal/frontend/clientstage"
 	"github.com/starling-mail/starling/internal/frontend/gate"
-	"github.com/starling-mail/starling/internal/telemetry/clientstage"
 	"github.com/starling-mail/starling/internal/telemetry/tracing"
 	"github.com/starling-mail/starling/internal/telemetry/tracing/tracingtest"
 	"github.com/starling-mail/starling/mailbox"

@@ -10,8 +10,8 @@ import (
 	"testing"
 
 	"github.com/starling-mail/starling/internal/format/smtpdata"
+	"github.com/starling-mail/starling/internal/frontend/clientstage"
 	"github.com/starling-mail/starling/internal/mailstore"
-	"github.com/starling-mail/starling/internal/telemetry/clientstage"
 	"github.com/starling-mail/starling/mailbox"
 )
 

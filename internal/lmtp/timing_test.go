@@ -13,9 +13,9 @@ import (
 
 	"github.com/starling-mail/starling/internal/auth"
 	"github.com/starling-mail/starling/internal/frontend"
+	"github.com/starling-mail/starling/internal/frontend/callout"
 	"github.com/starling-mail/starling/internal/frontend/ending"
 	"github.com/starling-mail/starling/internal/network/clientconn"
-	"github.com/starling-mail/starling/internal/telemetry/callout"
 )
 
 // A pipedSession is one connection without a socket, for tests with fake time. The server cannot write

@@ -22,8 +22,8 @@ type Quotas interface {
 	SetQuota(ctx context.Context, account mailbox.AccountID, l *mailbox.QuotaLimits) error
 
 	// RecountQuota counts an account's usage again. It returns the recorded usage (was) and the
-	// counted usage (is). If mend is set, RecountQuota also corrects the recorded usage.
-	RecountQuota(ctx context.Context, account mailbox.AccountID, mend bool) (was, is mailbox.QuotaUsage, err error)
+	// counted usage (is). If repair is set, RecountQuota also corrects the recorded usage.
+	RecountQuota(ctx context.Context, account mailbox.AccountID, repair bool) (was, is mailbox.QuotaUsage, err error)
 
 	// SharedQuotaList returns all shared quotas, sorted by name.
 	SharedQuotaList(ctx context.Context) ([]mailbox.SharedQuota, error)

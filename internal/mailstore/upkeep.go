@@ -47,9 +47,9 @@ type Operation interface {
 
 // A Finding is a fault in a store.
 type Finding struct {
-	What   string // one line that names the fault and its place
-	Mended bool   // the check has repaired it
-	Lost   bool   // mail is lost or damaged; other faults are wrong counts and leftover data
+	What     string // one line that names the fault and its place
+	Repaired bool   `json:"Mended"` // by the check; the name is that of released control sockets
+	Lost     bool   // mail is lost or damaged; other faults are wrong counts and leftover data
 }
 
 // CheckOptions control a check.

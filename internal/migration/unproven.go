@@ -24,8 +24,8 @@ import (
 	"github.com/starling-mail/starling/mailbox"
 )
 
-// Release 0.7.0 has not recorded which messages it copied. If the user has deleted one since, the target
-// has a message that is probably a copy, but may be the only one. The user gets it in the mailbox keptName.
+// A node does not know which messages another node, or release 0.7.0, has copied. If the user has deleted one since,
+// the target has a message that is probably a copy, but may be the only one. The user gets it in the mailbox keptName.
 // Until the switch it waits in a file, because a copier for 0.7.0 would delete that mailbox.
 
 // unprovenExtension is that of the directory with the files of a user.

@@ -36,17 +36,17 @@ func TestEventQueueCannotBeOpened(t *testing.T) {
 			s.must(os.Mkdir(s.path("upstream-events"), 0o700))
 			s.write("upstream-events/mail.db", garbage)
 			s.start(s.configure(backend+test.keys), Options{})
-			hazards := func() []status.Hazard {
+			problems := func() []status.ReportedProblem {
 				stored := s.queryStore()
 				if len(stored.errors) > 0 {
 					t.Fatalf("the store counts as unavailable: %v", stored.errors)
 				}
-				return s.gatherFacts(stored).Hazards
+				return s.gatherFacts(stored).Reported
 			}
-			got := hazards()
+			got := problems()
 			critical := len(got) > 0 && got[0].Problem().Severity == status.Critical
 			if critical != test.critical {
-				t.Errorf("got the hazards %+v", got)
+				t.Errorf("got the problems %+v", got)
 			}
 			kept, err := os.ReadFile(s.path("upstream-events/mail.db"))
 			if string(kept) != garbage {
@@ -54,7 +54,7 @@ func TestEventQueueCannotBeOpened(t *testing.T) {
 			}
 
 			s.must(os.Rename(s.path("upstream-events"), s.path("damaged")))
-			testwait.Until(t, "the queue works", func() bool { return s.lines.has("are recorded again") && len(hazards()) == 0 })
+			testwait.Until(t, "the queue works", func() bool { return s.lines.has("are recorded again") && len(problems()) == 0 })
 			groups, err := s.recorder.Groups().GroupList(t.Context())
 			if err != nil || (len(groups) > 0) != test.critical {
 				t.Errorf("got the groups %+v, %v", groups, err)

@@ -121,28 +121,28 @@ func (s *Server) pruneFilterHistory(ctx context.Context) {
 	}
 }
 
-// mtaHazards returns the problem of a failing sieve.smtp.
-func mtaHazards(client *mta.Client) []status.Hazard {
+// mtaProblems returns the problem of a failing sieve.smtp.
+func mtaProblems(client *mta.Client) []status.ReportedProblem {
 	failure, isFailing := client.Failure()
 	if !isFailing {
 		return nil
 	}
-	hazard := status.Hazard{Kind: status.MTAFailing, Subject: client.Address, Cause: failure.Err.Error(), Users: failure.Users}
-	hazard.Passing = failure.IsIsolated()
+	problem := status.ReportedProblem{Kind: status.MTAFailing, Subject: client.Address, Cause: failure.Err.Error(), Users: failure.Users}
+	problem.Passing = failure.IsIsolated()
 	switch failure.Fault {
 	case mta.Unconfigured:
-		hazard.Text = "Filters want to send mail, but there is no MTA for it."
-		hazard.Impact = "Mail is kept instead of redirected. No vacation replies and notifications are sent."
-		hazard.Remedy = "Set sieve.smtp, and restart the node."
+		problem.Text = "Filters want to send mail, but there is no MTA for it."
+		problem.Impact = "Mail is kept instead of redirected. No vacation replies and notifications are sent."
+		problem.Remedy = "Set sieve.smtp, and restart the node."
 	case mta.Unreachable:
-		hazard.Text = fmt.Sprintf("The MTA %s (sieve.smtp) does not answer.", client.Address)
-		hazard.Remedy = "Start the MTA, or correct sieve.smtp or the firewall. If the MTA hangs at RCPT, " +
+		problem.Text = fmt.Sprintf("The MTA %s (sieve.smtp) does not answer.", client.Address)
+		problem.Remedy = "Start the MTA, or correct sieve.smtp or the firewall. If the MTA hangs at RCPT, " +
 			"raise lmtp.max_connections above the number of its LMTP connections."
 	case mta.Untrusted:
-		hazard.Text = fmt.Sprintf("The MTA %s (sieve.smtp) does not relay mail from this node.", client.Address)
-		hazard.Remedy = "Let the MTA relay for the node's address without AUTH and TLS. In Postfix, add it to mynetworks."
+		problem.Text = fmt.Sprintf("The MTA %s (sieve.smtp) does not relay mail from this node.", client.Address)
+		problem.Remedy = "Let the MTA relay for the node's address without AUTH and TLS. In Postfix, add it to mynetworks."
 	case mta.Refusing:
-		hazard.Text = fmt.Sprintf("The MTA %s (sieve.smtp) has not accepted the last mail from a filter.", client.Address)
+		problem.Text = fmt.Sprintf("The MTA %s (sieve.smtp) has not accepted the last mail from a filter.", client.Address)
 	}
-	return []status.Hazard{hazard}
+	return []status.ReportedProblem{problem}
 }

@@ -154,9 +154,9 @@ func TestStatusNamesAFailingMTA(t *testing.T) {
 	s := runSite(t, fmt.Sprintf("sieve.smtp = %q", sink.Listen()))
 	s.addFilteredUser(`redirect "ann@example.com";`)
 	problems := func() (list []status.Problem) {
-		for _, hazard := range s.gatherFacts(storedFacts{}).Hazards {
-			if hazard.Kind == status.MTAFailing {
-				list = append(list, hazard.Problem())
+		for _, problem := range s.gatherFacts(storedFacts{}).Reported {
+			if problem.Kind == status.MTAFailing {
+				list = append(list, problem.Problem())
 			}
 		}
 		return list

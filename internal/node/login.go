@@ -23,12 +23,12 @@ import (
 	"github.com/starling-mail/starling/internal/auth/saslsocket"
 	"github.com/starling-mail/starling/internal/base/atomicfile"
 	"github.com/starling-mail/starling/internal/config"
+	"github.com/starling-mail/starling/internal/frontend/clientstage"
 	"github.com/starling-mail/starling/internal/mailstore"
 	"github.com/starling-mail/starling/internal/network/cafile"
 	"github.com/starling-mail/starling/internal/network/clientconn"
 	"github.com/starling-mail/starling/internal/network/httpclient"
 	"github.com/starling-mail/starling/internal/proxy/passthrough"
-	"github.com/starling-mail/starling/internal/telemetry/clientstage"
 	"github.com/starling-mail/starling/mailbox"
 )
 

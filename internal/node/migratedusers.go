@@ -85,17 +85,17 @@ func (n *storeStage) recordEffect(placementOf placementFinder) func(context.Cont
 
 // findStrandedUsers reports the records that lead to a backend, for a node without any. Such a node does not
 // follow or change the records.
-func findStrandedUsers(c *config.Config) []status.Hazard {
+func findStrandedUsers(c *config.Config) []status.ReportedProblem {
 	table, err := placement.Read(placementsFile(c))
 	if err != nil {
-		return []status.Hazard{{
+		return []status.ReportedProblem{{
 			Kind:   status.MigrationUnfinished,
 			Text:   "The records of migrations cannot be read.",
 			Cause:  err.Error(),
 			Remedy: "If all users have their mail in the built-in store, delete " + placementsFile(c) + ", and restart the node.",
 		}}
 	}
-	var list []status.Hazard
+	var list []status.ReportedProblem
 	for upstream := range table.Upstreams() {
 		if upstream != string(placement.Local) {
 			list = append(list, coordinator.MissingUpstream(upstream, table.All()))

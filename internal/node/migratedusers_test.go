@@ -71,7 +71,7 @@ func TestRecordOfRemovedBackend(t *testing.T) {
 	s.stop()
 
 	s.start(s.configure(""), Options{})
-	got := s.hazards()
+	got := s.problems()
 	if len(got) != 1 || got[0].Kind != status.MigrationConflict || !slices.Equal(got[0].Users, []string{migrant}) {
 		t.Errorf("got %+v, want a conflict of %s", got, migrant)
 	}

@@ -187,7 +187,7 @@ func TestOversizedPasswdFile(t *testing.T) {
 	s.start(s.configure("auth.source = [{ name = 'file', kind = 'passwd-file', file = 'users' }]"), Options{})
 
 	s.write("users", ada+strings.Repeat("#", 2<<20)+"\n"+bob)
-	if got := s.hazards(); len(got) != 1 || got[0].Problem().Severity != status.Critical {
+	if got := s.problems(); len(got) != 1 || got[0].Problem().Severity != status.Critical {
 		t.Errorf("got %+v, want a critical problem", got)
 	}
 	_, loginErr := s.sources.Verify(t.Context(), netip.Addr{}, "bob@example.org", "secret")
@@ -198,7 +198,7 @@ func TestOversizedPasswdFile(t *testing.T) {
 	}
 
 	s.write("users", ada+bob)
-	if got := s.hazards(); len(got) > 0 {
+	if got := s.problems(); len(got) > 0 {
 		t.Errorf("within the limits: got %+v", got)
 	}
 }

@@ -12,7 +12,7 @@ import (
 
 const goodPasswdLine = "ada:{PLAIN}secret\n"
 
-// TestStatusOfUnreadablePasswdFile: the hazard begins and ends with the fault, without a delay.
+// TestStatusOfUnreadablePasswdFile: the problem begins and ends with the fault, without a delay.
 func TestStatusOfUnreadablePasswdFile(t *testing.T) {
 	path := filepath.Join(t.TempDir(), "staff")
 	write(t, path, goodPasswdLine)
@@ -39,9 +39,9 @@ func TestStatusOfUnreadablePasswdFile(t *testing.T) {
 		if err := step.change(); err != nil {
 			t.Fatal(err)
 		}
-		hazards := s.faultyFiles()
-		if (len(hazards) > 0) != step.reported {
-			t.Fatalf("%s: got %+v", step.name, hazards)
+		problems := s.faultyFiles()
+		if (len(problems) > 0) != step.reported {
+			t.Fatalf("%s: got %+v", step.name, problems)
 		}
 		if step.reported {
 			awaitProblem(t, s, fmt.Sprint(status.LoginSourceFailing, " ", path))

@@ -2,11 +2,11 @@ package node
 
 import "github.com/starling-mail/starling/internal/status"
 
-// probeHazards reports the backends that accept any password, or may do so unnoticed.
-func (n *storeStage) probeHazards() (list []status.Hazard) {
+// probeProblems reports the backends that accept any password, or may do so unnoticed.
+func (n *storeStage) probeProblems() (list []status.ReportedProblem) {
 	for backend, report := range n.proxy.ProbeReports() {
 		if len(report.Unchecked) > 0 {
-			list = append(list, status.Hazard{
+			list = append(list, status.ReportedProblem{
 				Kind:    status.PasswordsUnchecked,
 				Subject: backend,
 				Text:    "The backend " + backend + " accepts any password for names that the lookup has not verified.",
@@ -14,7 +14,7 @@ func (n *storeStage) probeHazards() (list []status.Hazard) {
 			})
 		}
 		if report.Skipped {
-			list = append(list, status.Hazard{
+			list = append(list, status.ReportedProblem{
 				Kind:    status.PasswordProbesSkipped,
 				Subject: backend,
 				Text:    "Some logins at the backend " + backend + " pass untested, because more password probes could get the node banned.",
@@ -22,7 +22,7 @@ func (n *storeStage) probeHazards() (list []status.Hazard) {
 		}
 	}
 	for _, backend := range n.proxy.UncheckedMasters() {
-		list = append(list, status.Hazard{
+		list = append(list, status.ReportedProblem{
 			Kind:    status.MasterUnchecked,
 			Subject: backend,
 			Text:    "The backend " + backend + " may admit its master user for locked and removed users.",

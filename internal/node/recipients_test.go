@@ -68,9 +68,9 @@ func TestUnknownRecipient(t *testing.T) {
 			if err := deliver("bob@example.org"); mailbox.KindOf(err) != want {
 				t.Errorf("an unknown user: %v, want kind %v", err, want)
 			}
-			hazards := n.hazards()
-			if c.cause == "" && len(hazards) > 0 || c.cause != "" && (len(hazards) != 1 || !strings.Contains(hazards[0].Cause, c.cause)) {
-				t.Errorf("hazards: %+v", hazards)
+			problems := n.problems()
+			if c.cause == "" && len(problems) > 0 || c.cause != "" && (len(problems) != 1 || !strings.Contains(problems[0].Cause, c.cause)) {
+				t.Errorf("problems: %+v", problems)
 			}
 		})
 	}
@@ -138,13 +138,13 @@ func TestWrongDefaultDomain(t *testing.T) {
 				}
 			}
 			expect(c.bounced, mailbox.NonExistent)
-			if hazards := n.hazards(); len(hazards) > 0 {
-				t.Errorf("hazards after bounces: %+v", hazards)
+			if problems := n.problems(); len(problems) > 0 {
+				t.Errorf("problems after bounces: %+v", problems)
 			}
 			expect(c.deferred, mailbox.Unavailable)
-			hazards := n.hazards()
-			if len(c.deferred) > 0 && (len(hazards) != 1 || !strings.Contains(hazards[0].Cause, "auth.default_domain")) {
-				t.Errorf("hazards: %+v", hazards)
+			problems := n.problems()
+			if len(c.deferred) > 0 && (len(problems) != 1 || !strings.Contains(problems[0].Cause, "auth.default_domain")) {
+				t.Errorf("problems: %+v", problems)
 			}
 		})
 	}

@@ -79,14 +79,14 @@ func (s *Server) reloadSecrets(c *config.Config) {
 	h.outcomes = outcomes
 }
 
-// secretHazards reports the new secrets that do not work, and the databases that reject the node.
-func (s *Server) secretHazards() (list []status.Hazard) {
+// secretProblems reports the new secrets that do not work, and the databases that reject the node.
+func (s *Server) secretProblems() (list []status.ReportedProblem) {
 	s.secrets.mu.Lock()
 	outcomes := s.secrets.outcomes
 	s.secrets.mu.Unlock()
 	for _, table := range slices.Sorted(maps.Keys(outcomes)) {
 		if err := outcomes[table](); err != nil {
-			list = append(list, status.Hazard{
+			list = append(list, status.ReportedProblem{
 				Kind:    status.ReloadFailed,
 				Subject: "secret of " + table,
 				Text:    fmt.Sprintf("The new secret of %s does not work on node %s.", table, s.displayName()),
@@ -97,7 +97,7 @@ func (s *Server) secretHazards() (list []status.Hazard) {
 			})
 		}
 	}
-	return append(list, s.rejectionHazards()...)
+	return append(list, s.rejectionProblems()...)
 }
 
 // A rejectingDatabase can reject new connections while the open ones work.
@@ -105,14 +105,14 @@ type rejectingDatabase interface {
 	Rejection() error
 }
 
-func (s *Server) rejectionHazards() (list []status.Hazard) {
+func (s *Server) rejectionProblems() (list []status.ReportedProblem) {
 	for _, source := range s.local.GroupSources() {
 		database, ok := source.Groups.(rejectingDatabase)
 		if !ok {
 			continue
 		}
 		if err := database.Rejection(); err != nil {
-			list = append(list, status.Hazard{
+			list = append(list, status.ReportedProblem{
 				Kind:    status.StoreFault,
 				Subject: "connections " + source.Name,
 				Text:    fmt.Sprintf("PostgreSQL rejects new connections of node %s.", s.displayName()),

@@ -125,21 +125,21 @@ func TestReloadSecrets(t *testing.T) {
 
 			guard.demand("second")
 			change("second")
-			if hazards := s.secretHazards(); len(hazards) > 0 {
-				t.Errorf("after a right change: %+v", hazards)
+			if problems := s.secretProblems(); len(problems) > 0 {
+				t.Errorf("after a right change: %+v", problems)
 			}
 			change("mistyped")
-			hazards := s.secretHazards()
-			if len(hazards) != 1 || !strings.Contains(hazards[0].Text, name) || !strings.Contains(hazards[0].Cause, "401") {
-				t.Errorf("after a wrong change: %+v", hazards)
+			problems := s.secretProblems()
+			if len(problems) != 1 || !strings.Contains(problems[0].Text, name) || !strings.Contains(problems[0].Cause, "401") {
+				t.Errorf("after a wrong change: %+v", problems)
 			}
 			if s.lines.has("mistyped") {
 				t.Error("the log shows the secret")
 			}
 			guard.demand("third")
 			change("third")
-			if hazards := s.secretHazards(); len(hazards) > 0 {
-				t.Errorf("after the correction: %+v", hazards)
+			if problems := s.secretProblems(); len(problems) > 0 {
+				t.Errorf("after the correction: %+v", problems)
 			}
 			if trials := guard.demand("third"); trials == 0 || trials > 2 {
 				t.Errorf("the wrong secret was sent %d times", trials)

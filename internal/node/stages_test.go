@@ -17,8 +17,8 @@ import (
 	"github.com/starling-mail/starling/internal/admin"
 	"github.com/starling-mail/starling/internal/auth"
 	"github.com/starling-mail/starling/internal/config"
+	"github.com/starling-mail/starling/internal/frontend/clientstage"
 	"github.com/starling-mail/starling/internal/status"
-	"github.com/starling-mail/starling/internal/telemetry/clientstage"
 	"github.com/starling-mail/starling/internal/testsupport/testwait"
 )
 

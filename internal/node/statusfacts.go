@@ -17,13 +17,13 @@ import (
 	"github.com/starling-mail/starling/internal/admin"
 	"github.com/starling-mail/starling/internal/admin/monitor"
 	"github.com/starling-mail/starling/internal/auth"
+	"github.com/starling-mail/starling/internal/frontend/clientstage"
 	"github.com/starling-mail/starling/internal/mailstore"
 	"github.com/starling-mail/starling/internal/proxy"
 	"github.com/starling-mail/starling/internal/proxy/director"
 	"github.com/starling-mail/starling/internal/proxy/health"
 	"github.com/starling-mail/starling/internal/proxy/oauth/grant"
 	"github.com/starling-mail/starling/internal/status"
-	"github.com/starling-mail/starling/internal/telemetry/clientstage"
 	"github.com/starling-mail/starling/mailbox"
 )
 
@@ -32,7 +32,7 @@ func (s *Server) gatherFacts(stored storedFacts) *status.Facts {
 	backup := s.local.BackupState()
 	f := &status.Facts{
 		Time:         time.Now(),
-		Hazards:      slices.Concat(s.hazards(), s.secretHazards(), s.eventQueueHazards(stored.queueError), s.certs.Hazards(), s.eventListeners.Hazards()),
+		Reported:     slices.Concat(s.problems(), s.secretProblems(), s.eventQueueProblems(stored.queueError), s.certs.Problems(), s.eventListeners.Problems()),
 		Node:         s.displayName(),
 		Started:      s.started,
 		NotReady:     s.state(),
@@ -58,14 +58,14 @@ func (s *Server) gatherFacts(stored storedFacts) *status.Facts {
 	f.AwaitingCPU = s.frontends.Admission.Overdue() + s.hasher.Overdue()
 	f.Reload = s.status.lastReload()
 	f.OpenFiles, f.MaxFiles = openFiles()
-	f.Hazards = append(f.Hazards, mtaHazards(s.filters.MTA)...)
+	f.Reported = append(f.Reported, mtaProblems(s.filters.MTA)...)
 	s.addCounters(f)
 	if s.member != nil {
 		s.addClusterFacts(f)
 	}
 	if s.upstreams != nil {
 		s.addBackendFacts(f)
-		f.Hazards = append(f.Hazards, s.migrations.Hazards()...)
+		f.Reported = append(f.Reported, s.migrations.Problems()...)
 		f.Watches = s.watchFailures()
 		f.Grants = mapped(s.grants.Problems(), grantFailure)
 	}

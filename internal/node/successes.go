@@ -7,8 +7,8 @@ import (
 
 	"github.com/starling-mail/starling/internal/admin/connections"
 	"github.com/starling-mail/starling/internal/format/nodemsg"
+	"github.com/starling-mail/starling/internal/frontend/clientstage"
 	"github.com/starling-mail/starling/internal/status"
-	"github.com/starling-mail/starling/internal/telemetry/clientstage"
 )
 
 // This file learns from the other nodes which accounts have worked. Nodes are asked only after failures.

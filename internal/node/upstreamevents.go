@@ -42,9 +42,9 @@ func (n *clusterStage) recordUpstreams(c *config.Config) (*routed.Recorder, mail
 	return recorder, recorder.Publish
 }
 
-// eventQueueHazards reports a fault of the event queue, if webhooks or phones need the queue. readErr
+// eventQueueProblems reports a fault of the event queue, if webhooks or phones need the queue. readErr
 // is the error of listing its groups.
-func (n *clusterStage) eventQueueHazards(readErr error) []status.Hazard {
+func (n *clusterStage) eventQueueProblems(readErr error) []status.ReportedProblem {
 	c := n.config.Load()
 	isNeeded := len(c.Webhooks) > 0 || c.Push.Enabled()
 	if n.recorder == nil || !isNeeded {
@@ -55,7 +55,7 @@ func (n *clusterStage) eventQueueHazards(readErr error) []status.Hazard {
 		return nil
 	}
 	dir := eventQueueDir(c)
-	return []status.Hazard{{
+	return []status.ReportedProblem{{
 		Kind:    status.StoreFault,
 		Subject: dir,
 		Text:    "The event queue in " + dir + " cannot be opened or written.",

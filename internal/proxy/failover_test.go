@@ -11,12 +11,12 @@ import (
 	"github.com/emersion/go-smtp"
 
 	"github.com/starling-mail/starling/internal/auth"
+	"github.com/starling-mail/starling/internal/frontend/callout"
+	"github.com/starling-mail/starling/internal/frontend/clientstage"
 	"github.com/starling-mail/starling/internal/lmtp/lmtpreply"
 	"github.com/starling-mail/starling/internal/proxy/director"
 	"github.com/starling-mail/starling/internal/proxy/health"
 	"github.com/starling-mail/starling/internal/proxy/passthrough"
-	"github.com/starling-mail/starling/internal/telemetry/callout"
-	"github.com/starling-mail/starling/internal/telemetry/clientstage"
 )
 
 // knowPassword makes "secret" the password with which ada has lately logged in.

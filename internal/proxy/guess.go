@@ -2,8 +2,8 @@ package proxy
 
 import (
 	"github.com/starling-mail/starling/internal/auth"
+	"github.com/starling-mail/starling/internal/frontend/clientstage"
 	"github.com/starling-mail/starling/internal/proxy/passthrough"
-	"github.com/starling-mail/starling/internal/telemetry/clientstage"
 )
 
 // This file keeps the logins of guessers from counting against servers.

@@ -5,7 +5,7 @@ import (
 	"testing"
 
 	"github.com/starling-mail/starling/internal/auth"
-	"github.com/starling-mail/starling/internal/telemetry/clientstage"
+	"github.com/starling-mail/starling/internal/frontend/clientstage"
 )
 
 // TestGuessersMarkNoServer: the same failures count if they are those of other clients.

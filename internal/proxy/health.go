@@ -13,6 +13,7 @@ import (
 
 	"github.com/starling-mail/starling/internal/auth"
 	"github.com/starling-mail/starling/internal/config"
+	"github.com/starling-mail/starling/internal/frontend/clientstage"
 	"github.com/starling-mail/starling/internal/lmtp"
 	"github.com/starling-mail/starling/internal/lmtp/lmtpreply"
 	"github.com/starling-mail/starling/internal/proxy/health"
@@ -21,7 +22,6 @@ import (
 	"github.com/starling-mail/starling/internal/proxy/loginroute"
 	"github.com/starling-mail/starling/internal/proxy/passthrough"
 	"github.com/starling-mail/starling/internal/proxy/refusal"
-	"github.com/starling-mail/starling/internal/telemetry/clientstage"
 )
 
 // This file reports the results of real traffic to package health.

@@ -5,8 +5,8 @@ import (
 
 	"github.com/starling-mail/starling/internal/auth/source"
 	"github.com/starling-mail/starling/internal/config"
+	"github.com/starling-mail/starling/internal/frontend/callout"
 	"github.com/starling-mail/starling/internal/proxy/health"
-	"github.com/starling-mail/starling/internal/telemetry/callout"
 )
 
 // An LMTPServer is the LMTP service of a backend's server.

@@ -13,6 +13,8 @@ import (
 	"github.com/starling-mail/starling/internal/auth"
 	"github.com/starling-mail/starling/internal/auth/source"
 	"github.com/starling-mail/starling/internal/config"
+	"github.com/starling-mail/starling/internal/frontend/callout"
+	"github.com/starling-mail/starling/internal/frontend/clientstage"
 	"github.com/starling-mail/starling/internal/mailstore"
 	"github.com/starling-mail/starling/internal/proxy/director"
 	"github.com/starling-mail/starling/internal/proxy/health"
@@ -20,8 +22,6 @@ import (
 	"github.com/starling-mail/starling/internal/proxy/passthrough"
 	"github.com/starling-mail/starling/internal/proxy/placement"
 	"github.com/starling-mail/starling/internal/proxy/upstream"
-	"github.com/starling-mail/starling/internal/telemetry/callout"
-	"github.com/starling-mail/starling/internal/telemetry/clientstage"
 	"github.com/starling-mail/starling/mailbox"
 )
 

@@ -6,7 +6,7 @@ import (
 	"slices"
 	"time"
 
-	"github.com/starling-mail/starling/internal/telemetry/clientstage"
+	"github.com/starling-mail/starling/internal/frontend/clientstage"
 )
 
 // This file joins the journals of all nodes: each change with the notifications that it has caused.

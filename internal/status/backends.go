@@ -11,8 +11,8 @@ import (
 	"strings"
 	"time"
 
+	"github.com/starling-mail/starling/internal/frontend/clientstage"
 	"github.com/starling-mail/starling/internal/proxy/health"
-	"github.com/starling-mail/starling/internal/telemetry/clientstage"
 )
 
 // A Backend is the state of a server of a backend.

@@ -8,7 +8,7 @@ import (
 	"time"
 
 	"github.com/starling-mail/starling/internal/base/display"
-	"github.com/starling-mail/starling/internal/telemetry/clientstage"
+	"github.com/starling-mail/starling/internal/frontend/clientstage"
 )
 
 const (
@@ -120,7 +120,7 @@ func (c *checker) checkStore() {
 		p.protocols = storeProtocols
 		c.add(p)
 	}
-	for _, h := range c.Hazards {
+	for _, h := range c.Reported {
 		c.add(h.Problem())
 	}
 	if c.Store.BackupDamaged {

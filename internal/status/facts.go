@@ -4,8 +4,8 @@ import (
 	"net/netip"
 	"time"
 
+	"github.com/starling-mail/starling/internal/frontend/clientstage"
 	"github.com/starling-mail/starling/internal/proxy/health"
-	"github.com/starling-mail/starling/internal/telemetry/clientstage"
 	"github.com/starling-mail/starling/internal/telemetry/datagrams"
 	"github.com/starling-mail/starling/internal/telemetry/latency"
 )
@@ -32,7 +32,7 @@ type Facts struct {
 	Symptoms  []clientstage.Symptom // their groups are backends, and "" for local users
 	Stages    []clientstage.Count
 	Refused   []clientstage.RefusedRecipient
-	Hazards   []Hazard
+	Reported  []ReportedProblem
 	Store     StoreFacts
 	Cluster   ClusterFacts
 	Backends  []BackendFacts

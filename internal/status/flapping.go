@@ -5,7 +5,7 @@ import (
 	"slices"
 	"time"
 
-	"github.com/starling-mail/starling/internal/telemetry/clientstage"
+	"github.com/starling-mail/starling/internal/frontend/clientstage"
 )
 
 // holdFor is how long a problem that has come back stays after it was last seen.

@@ -5,8 +5,8 @@ import (
 	"maps"
 	"slices"
 
+	"github.com/starling-mail/starling/internal/frontend/clientstage"
 	"github.com/starling-mail/starling/internal/proxy/health"
-	"github.com/starling-mail/starling/internal/telemetry/clientstage"
 )
 
 // incidentProblems returns the problems for failures that have hit several accounts of one server.

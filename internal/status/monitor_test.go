@@ -11,8 +11,8 @@ import (
 	"testing"
 	"time"
 
+	"github.com/starling-mail/starling/internal/frontend/clientstage"
 	"github.com/starling-mail/starling/internal/proxy/health"
-	"github.com/starling-mail/starling/internal/telemetry/clientstage"
 	"github.com/starling-mail/starling/internal/telemetry/datagrams"
 	"github.com/starling-mail/starling/internal/telemetry/latency"
 )

@@ -3,7 +3,7 @@ package status
 import (
 	"slices"
 
-	"github.com/starling-mail/starling/internal/telemetry/clientstage"
+	"github.com/starling-mail/starling/internal/frontend/clientstage"
 )
 
 // lastingOutages has the critical problems that were inferred from the failures of clients. These count for

@@ -4,7 +4,7 @@ import (
 	"testing"
 	"time"
 
-	"github.com/starling-mail/starling/internal/telemetry/clientstage"
+	"github.com/starling-mail/starling/internal/frontend/clientstage"
 )
 
 // TestOutageOutlastsItsFailures: only a success of the failed operation ends it early.

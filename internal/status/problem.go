@@ -8,7 +8,7 @@ import (
 	"time"
 
 	"github.com/starling-mail/starling/internal/base/display"
-	"github.com/starling-mail/starling/internal/telemetry/clientstage"
+	"github.com/starling-mail/starling/internal/frontend/clientstage"
 )
 
 // manual is the page that has a section for each kind of problem.

@@ -4,8 +4,8 @@ import (
 	"testing"
 	"time"
 
+	"github.com/starling-mail/starling/internal/frontend/clientstage"
 	"github.com/starling-mail/starling/internal/proxy/health"
-	"github.com/starling-mail/starling/internal/telemetry/clientstage"
 )
 
 func TestShortagesGoBeforeTheirEffects(t *testing.T) {

@@ -9,8 +9,8 @@ import (
 	"testing"
 	"time"
 
+	"github.com/starling-mail/starling/internal/frontend/clientstage"
 	"github.com/starling-mail/starling/internal/proxy/health"
-	"github.com/starling-mail/starling/internal/telemetry/clientstage"
 )
 
 // send returns a report as another node gets it.

@@ -8,7 +8,7 @@ import (
 	"time"
 
 	"github.com/starling-mail/starling/internal/base/display"
-	"github.com/starling-mail/starling/internal/telemetry/clientstage"
+	"github.com/starling-mail/starling/internal/frontend/clientstage"
 )
 
 // This file turns the symptoms of clients into problems, unless a known cause explains them.

@@ -11,8 +11,8 @@ import (
 	"testing/synctest"
 	"time"
 
+	"github.com/starling-mail/starling/internal/frontend/clientstage"
 	"github.com/starling-mail/starling/internal/proxy/health"
-	"github.com/starling-mail/starling/internal/telemetry/clientstage"
 )
 
 func symptom(protocol string, at clientstage.Stage, extent clientstage.Extent) clientstage.Symptom {

@@ -1,3 +1,2 @@
-// Package telemetry groups the packages with which a node records its work: logs, traces, latencies
-// and the stages of its clients.
+// Package telemetry groups the packages with which a node records its work: logs, traces and latencies.
 package telemetry

@@ -9,11 +9,11 @@ import (
 	"github.com/starling-mail/starling/imapserver"
 	"github.com/starling-mail/starling/internal/admin"
 	"github.com/starling-mail/starling/internal/config"
+	"github.com/starling-mail/starling/internal/frontend/clientstage"
 	"github.com/starling-mail/starling/internal/lmtp"
 	"github.com/starling-mail/starling/internal/proxy"
 	"github.com/starling-mail/starling/internal/proxy/passthrough"
 	"github.com/starling-mail/starling/internal/proxy/upstream"
-	"github.com/starling-mail/starling/internal/telemetry/clientstage"
 	"github.com/starling-mail/starling/mailbox"
 )
 

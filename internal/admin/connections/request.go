@@ -11,8 +11,8 @@ import (
 	"github.com/starling-mail/starling/internal/admin"
 	"github.com/starling-mail/starling/internal/admin/console"
 	"github.com/starling-mail/starling/internal/auth"
+	"github.com/starling-mail/starling/internal/frontend/clientstage"
 	"github.com/starling-mail/starling/internal/proxy/health"
-	"github.com/starling-mail/starling/internal/telemetry/clientstage"
 	"github.com/starling-mail/starling/internal/telemetry/datagrams"
 )
 

@@ -25,9 +25,6 @@ const Abandoned = "abandoned"
 // A RecordCount is the number of records.
 type RecordCount struct {
 	Total int `json:"total"`
-	// Blocking is the number of records that keep 0.7.0 from starting, and Users has some of their users.
-	Blocking int      `json:"blocking"`
-	Users    []string `json:"users,omitempty"`
 }
 
 // Folder is the directory in the data directory in which the command keeps its files.

@@ -1,8 +1,8 @@
 package monitor
 
 import (
+	"github.com/starling-mail/starling/internal/frontend/clientstage"
 	"github.com/starling-mail/starling/internal/status"
-	"github.com/starling-mail/starling/internal/telemetry/clientstage"
 	"github.com/starling-mail/starling/internal/telemetry/latency"
 )
 

@@ -57,9 +57,9 @@ func (h *health) fault() (text, cause string) {
 	return "", ""
 }
 
-// Hazards names the faulty listeners in the status, each name once. It also forgets the listeners whose
+// Reported names the faulty listeners in the status, each name once. It also forgets the listeners whose
 // registrations are closed.
-func (s *Set) Hazards() (list []status.Hazard) {
+func (s *Set) Problems() (list []status.ReportedProblem) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	s.listeners = slices.DeleteFunc(s.listeners, func(l *listener) bool { return l.registration.Closed() && !l.isBusy() })
@@ -71,7 +71,7 @@ func (s *Set) Hazards() (list []status.Hazard) {
 			continue
 		}
 		named[name] = true
-		list = append(list, status.Hazard{
+		list = append(list, status.ReportedProblem{
 			Kind:    status.ListenerFailing,
 			Subject: name,
 			Text:    fmt.Sprintf("The event listener %q %s.", name, text),

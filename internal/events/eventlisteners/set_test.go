@@ -94,10 +94,10 @@ func (p *testProgram) wantCalls(want ...string) {
 	}
 }
 
-func (p *testProgram) wantHazard(want string) {
+func (p *testProgram) wantProblem(want string) {
 	p.t.Helper()
 	synctest.Wait()
-	got := p.Hazards()
+	got := p.Problems()
 	if (len(got) == 0) != (want == "") || !strings.Contains(fmt.Sprint(got), want) {
 		p.t.Errorf("got %v, want %q", got, want)
 	}
@@ -117,7 +117,7 @@ func TestLossFollowsQueuedEvents(t *testing.T) {
 		}
 		p.resume()
 		p.wantCalls("a", "b", "Lost", "c", "Compare", "d")
-		p.wantHazard("")
+		p.wantProblem("")
 	})
 }
 
@@ -155,16 +155,16 @@ func TestOverflow(t *testing.T) {
 		}
 		p.publish("a")
 		p.bus.Publish(slices.Repeat(event("b"), limit))
-		p.wantHazard("")
+		p.wantProblem("")
 		p.publish("c", "d")
 		p.resume()
 		p.wantCalls("a", "Lost", "d")
-		p.wantHazard(`"index" is too slow`)
+		p.wantProblem(`"index" is too slow`)
 		if got := p.BusStats(); got.Lost != uint64(limit+1) || got.Delivered != 2 || got.Queued != 0 {
 			p.t.Errorf("got %+v", got)
 		}
 		<-time.After(faultWindow)
-		p.wantHazard("")
+		p.wantProblem("")
 	})
 }
 
@@ -175,26 +175,26 @@ func TestListenerThatKeepsUpLosesNothing(t *testing.T) {
 			p.bus.Publish(slices.Concat(event("a"), event("b"), event("c")))
 			p.wantCalls("a", "b", "c")
 		}
-		p.wantHazard("")
+		p.wantProblem("")
 	})
 }
 
 func TestHangsAndFailures(t *testing.T) {
 	inEachMode(t, func(p *testProgram, _ bool) {
 		p.publish("a")
-		p.wantHazard("")
+		p.wantProblem("")
 		<-time.After(hangsAfter)
-		p.wantHazard(`"index" hangs`)
+		p.wantProblem(`"index" hangs`)
 		p.resume()
-		p.wantHazard("")
+		p.wantProblem("")
 
 		p.publish("error", "panic")
 		p.bus.Lost()
-		p.wantHazard("")
+		p.wantProblem("")
 		p.publish("error", "skipped")
-		p.wantHazard(`"index" keeps failing. no database`)
+		p.wantProblem(`"index" keeps failing. no database`)
 		p.publish("b")
-		p.wantHazard("")
+		p.wantProblem("")
 		if got := p.BusStats(); got.Errors != 3 || got.Panics != 0 {
 			p.t.Errorf("got %+v", got)
 		}
@@ -208,7 +208,7 @@ func TestClosedRegistrationGetsNothing(t *testing.T) {
 		p.registration.Close()
 		p.resume()
 		p.wantCalls("a")
-		p.wantHazard("")
+		p.wantProblem("")
 		if len(p.listeners) > 0 {
 			p.t.Error("the listener is not forgotten")
 		}

@@ -214,7 +214,7 @@ func TestQuarantine(t *testing.T) {
 			s.want("before", run(s, orphans(0), false), 0)
 			s.want("saves", s.records.saves, 0)
 			s.want("found", run(s, orphans(1), false), 1)
-			s.want("mended", Finding(blob.Info{}, s.records.record).Mended, true)
+			s.want("mended", Finding(blob.Info{}, s.records.record).Repaired, true)
 			s.want("gone", run(s, orphans(0), false), 0)
 		},
 		"another database": func(s *site) {

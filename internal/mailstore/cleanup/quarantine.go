@@ -191,7 +191,7 @@ func Finding(orphan blob.Info, r *Record) mailstore.Finding {
 		return mailstore.Finding{What: what + " in this database, which does not own the blobs"}
 	case r.Quarantined(orphan.ID):
 		end := r.Quarantine[orphan.ID.String()].Add(QuarantineTime)
-		return mailstore.Finding{What: what + "; it is in quarantine until " + end.Format(time.DateOnly), Mended: true}
+		return mailstore.Finding{What: what + "; it is in quarantine until " + end.Format(time.DateOnly), Repaired: true}
 	}
 	return mailstore.Finding{What: what}
 }

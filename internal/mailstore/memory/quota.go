@@ -110,7 +110,7 @@ func (s *Store) SetQuota(ctx context.Context, id mailbox.AccountID, l *mailbox.Q
 }
 
 // RecountQuota implements mailstore.Quotas.
-func (s *Store) RecountQuota(ctx context.Context, id mailbox.AccountID, mend bool) (was, is mailbox.QuotaUsage, err error) {
+func (s *Store) RecountQuota(ctx context.Context, id mailbox.AccountID, repair bool) (was, is mailbox.QuotaUsage, err error) {
 	var boxes int64
 	err = s.writeAccount(ctx, "RecountQuota", id, func(t *tx, a *account) error {
 		was, boxes = a.usage, int64(len(a.boxes))
@@ -121,7 +121,7 @@ func (s *Store) RecountQuota(ctx context.Context, id mailbox.AccountID, mend boo
 				is.Messages++
 			}
 		}
-		if mend {
+		if repair {
 			a.usage = is
 		}
 		return nil

@@ -72,7 +72,7 @@ func (c *checker) lost(format string, args ...any) {
 
 // wrong reports a fault that a repair corrects.
 func (c *checker) wrong(format string, args ...any) {
-	c.report(mailstore.Finding{What: fmt.Sprintf(format, args...), Mended: c.repair})
+	c.report(mailstore.Finding{What: fmt.Sprintf(format, args...), Repaired: c.repair})
 }
 
 // read runs statements in one snapshot.

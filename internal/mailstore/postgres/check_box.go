@@ -96,7 +96,7 @@ func (c *checker) mailbox(id mailbox.ID) error {
 	}
 	faults := n.faults(b, c.fed[id])
 	if len(faults) > 0 && c.repair {
-		if err := c.mend(id); err != nil {
+		if err := c.repairBox(id); err != nil {
 			return err
 		}
 	}
@@ -106,9 +106,9 @@ func (c *checker) mailbox(id mailbox.ID) error {
 	return nil
 }
 
-// mend corrects the row of a mailbox, if it is still wrong, and empties the expunge log. A
+// repairBox corrects the row of a mailbox, if it is still wrong, and empties the expunge log. A
 // truncated Change makes all nodes load the mailbox again.
-func (c *checker) mend(id mailbox.ID) error {
+func (c *checker) repairBox(id mailbox.ID) error {
 	err := c.s.write(c.ctx, &request{op: opCheck, boxes: []mailbox.ID{id}, reads: true, run: func(t *tx) error {
 		b, err := t.box(opCheck, id)
 		if err != nil {

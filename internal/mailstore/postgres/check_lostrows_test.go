@@ -14,7 +14,7 @@ func TestRepairKeepsBodiesOfLostRows(t *testing.T) {
 	populate(t, s)
 	exec(t, s.o.URL, `DELETE FROM messages WHERE uid = 4`)
 	for _, f := range repair(t, s) {
-		if f.Mended {
+		if f.Repaired {
 			t.Errorf("repaired: %+v", f)
 		}
 	}

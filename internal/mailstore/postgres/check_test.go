@@ -98,29 +98,29 @@ func repair(t *testing.T, s *Store) (list []mailstore.Finding) {
 }
 
 // TestCheckFinds damages a store in every way that Check can detect. Check must report each fault,
-// and a repair must correct the faults that are marked as mended. Short tests make only some of the
+// and a repair must correct the faults that are marked as repaired. Short tests make only some of the
 // faults, because each takes a database.
 func TestCheckFinds(t *testing.T) {
 	const inbox = ` WHERE name = 'INBOX' AND account = (SELECT account FROM users WHERE name = 'ada')`
 	for n, c := range []struct {
 		name, sql, want string
 		deep, lost      bool
-		mended          bool // by a repair
+		repaired        bool // by a repair
 	}{
-		{name: "counts", sql: `UPDATE mailboxes SET unseen = unseen + 1` + inbox, want: "the counts are", mended: true},
-		{name: "deleted size", sql: `UPDATE mailboxes SET deleted_size = deleted_size + 1` + inbox, want: "the counts are", mended: true},
-		{name: "uidnext", sql: `UPDATE mailboxes SET uidnext = 2` + inbox, want: "UIDNEXT is 2", mended: true},
-		{name: "modseq", sql: `UPDATE mailboxes SET modseq = 2` + inbox, want: "HIGHESTMODSEQ is 2, a message has", mended: true},
-		{name: "modseq of the feed", sql: `UPDATE mailboxes SET modseq = modseq - 1` + inbox, want: "but the feed has a change", mended: true},
-		{name: "floor", sql: `UPDATE mailboxes SET floor = modseq + 1` + inbox, want: "its expunge log begins", mended: true},
-		{name: "usage", sql: `UPDATE accounts SET storage = storage + 1`, want: "the usage is", mended: true},
-		{name: "shared usage", sql: `INSERT INTO quota_sums (name, mailboxes) VALUES ('@example.org', 7)`, want: "quota @example.org", mended: true},
-		{name: "expunge log", sql: `UPDATE expunged SET uids = '\xff'`, want: "cannot be read", mended: true},
-		{name: "expunged lives", sql: `UPDATE expunged SET uids = '\x010300'`, want: "names messages that are there", mended: true},
-		{name: "expunged later", sql: `UPDATE expunged SET modseq = modseq + 100`, want: "the expunge log has modseq", mended: true},
-		{name: "owners", sql: `UPDATE shared SET owners = owners + 1`, want: "are written down", mended: true},
-		{name: "owners unknown", sql: `DELETE FROM shared`, want: "are written down", mended: true},
-		{name: "body without message", sql: `INSERT INTO bodies SELECT account, 77, 0, email_id, '', NULL, structure, '' FROM bodies LIMIT 1`, want: "0:77 has no message", mended: true},
+		{name: "counts", sql: `UPDATE mailboxes SET unseen = unseen + 1` + inbox, want: "the counts are", repaired: true},
+		{name: "deleted size", sql: `UPDATE mailboxes SET deleted_size = deleted_size + 1` + inbox, want: "the counts are", repaired: true},
+		{name: "uidnext", sql: `UPDATE mailboxes SET uidnext = 2` + inbox, want: "UIDNEXT is 2", repaired: true},
+		{name: "modseq", sql: `UPDATE mailboxes SET modseq = 2` + inbox, want: "HIGHESTMODSEQ is 2, a message has", repaired: true},
+		{name: "modseq of the feed", sql: `UPDATE mailboxes SET modseq = modseq - 1` + inbox, want: "but the feed has a change", repaired: true},
+		{name: "floor", sql: `UPDATE mailboxes SET floor = modseq + 1` + inbox, want: "its expunge log begins", repaired: true},
+		{name: "usage", sql: `UPDATE accounts SET storage = storage + 1`, want: "the usage is", repaired: true},
+		{name: "shared usage", sql: `INSERT INTO quota_sums (name, mailboxes) VALUES ('@example.org', 7)`, want: "quota @example.org", repaired: true},
+		{name: "expunge log", sql: `UPDATE expunged SET uids = '\xff'`, want: "cannot be read", repaired: true},
+		{name: "expunged lives", sql: `UPDATE expunged SET uids = '\x010300'`, want: "names messages that are there", repaired: true},
+		{name: "expunged later", sql: `UPDATE expunged SET modseq = modseq + 100`, want: "the expunge log has modseq", repaired: true},
+		{name: "owners", sql: `UPDATE shared SET owners = owners + 1`, want: "are written down", repaired: true},
+		{name: "owners unknown", sql: `DELETE FROM shared`, want: "are written down", repaired: true},
+		{name: "body without message", sql: `INSERT INTO bodies SELECT account, 77, 0, email_id, '', NULL, structure, '' FROM bodies LIMIT 1`, want: "0:77 has no message", repaired: true},
 		{name: "no body", sql: `DELETE FROM bodies WHERE body & 4294967295 = 4`, want: `user ada, mailbox "INBOX", UID 4: its body is missing`, lost: true},
 		{name: "no bytes", sql: `UPDATE bodies SET data = NULL, blob = NULL WHERE body & 4294967295 = 4`, want: "has no bytes", lost: true},
 		{name: "bad structure", sql: `UPDATE bodies SET structure = '\x00'`, want: "structure cannot be read", lost: true},
@@ -142,7 +142,7 @@ func TestCheckFinds(t *testing.T) {
 			UPDATE feed f SET event = CASE WHEN f.seq = a.seq THEN b.event ELSE a.event END FROM a, b WHERE f.seq IN (a.seq, b.seq)`, want: "the feed: after modseq"},
 		{name: "no event", sql: `UPDATE feed SET event = '\xff'`, want: "the feed cannot be read"},
 		{name: "doomed blob", sql: `INSERT INTO dead_blobs (blob, state) SELECT blob, 1 FROM bodies WHERE blob IS NOT NULL ON CONFLICT (blob) DO UPDATE SET state = 1`, want: "is marked for deletion", lost: true},
-		{name: "blob without body", want: "has no message", mended: true},
+		{name: "blob without body", want: "has no message", repaired: true},
 		{name: "missing blob", want: "is missing", lost: true},
 		{name: "truncated blob", want: "it has 4 bytes instead of", lost: true},
 	} {
@@ -175,7 +175,7 @@ func TestCheckFinds(t *testing.T) {
 			for _, f := range list {
 				if strings.Contains(f.What, c.want) {
 					hits++
-					if f.Lost != c.lost || f.Mended {
+					if f.Lost != c.lost || f.Repaired {
 						t.Errorf("%+v", f)
 					}
 				}
@@ -184,15 +184,15 @@ func TestCheckFinds(t *testing.T) {
 				t.Errorf("%q is missing in the findings %+v", c.want, list)
 			}
 			for _, f := range repair(t, s) {
-				if strings.Contains(f.What, c.want) && f.Mended != c.mended {
+				if strings.Contains(f.What, c.want) && f.Repaired != c.repaired {
 					t.Errorf("finding of a repair: %+v", f)
 				}
 			}
 			left := check(t, s, c.deep)
-			if found := slices.ContainsFunc(left, func(f mailstore.Finding) bool { return strings.Contains(f.What, c.want) }); found == c.mended {
+			if found := slices.ContainsFunc(left, func(f mailstore.Finding) bool { return strings.Contains(f.What, c.want) }); found == c.repaired {
 				t.Errorf("after the repair: %+v", left)
 			}
-			if c.mended && len(left) > 0 {
+			if c.repaired && len(left) > 0 {
 				t.Errorf("further findings after the repair: %+v", left)
 			}
 		})
@@ -413,7 +413,7 @@ func TestRepairOnline(t *testing.T) {
 			})
 		}
 	}
-	mended := 0
+	repaired := 0
 	for range 5 {
 		seen := changes.Load()
 		eventually(t, func() bool { return changes.Load() > seen+20 })
@@ -423,13 +423,13 @@ func TestRepairOnline(t *testing.T) {
 			UPDATE mailboxes SET unseen = unseen + 7, size = size + 1;
 			UPDATE accounts SET storage = storage + 5;
 			UPDATE shared SET owners = owners + 1`)
-		mended += len(repair(t, s))
+		repaired += len(repair(t, s))
 	}
 	stop()
 	wg.Wait()
 	repair(t, s) // a node may have written old counts since
-	if list := check(t, s, true); len(list) > 0 || mended == 0 {
-		t.Errorf("after %d repairs: %+v", mended, list)
+	if list := check(t, s, true); len(list) > 0 || repaired == 0 {
+		t.Errorf("after %d repairs: %+v", repaired, list)
 	}
 	for _, box := range boxes {
 		for _, s := range ns.stores {

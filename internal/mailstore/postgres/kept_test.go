@@ -29,7 +29,7 @@ func TestCheckKept(t *testing.T) {
 		if err := s.Check(t.Context(), mailstore.CheckOptions{Repair: repair}, func(f mailstore.Finding) { list = append(list, f) }); err != nil {
 			t.Fatal(err)
 		}
-		if repair != (len(list) == 1 && list[0].Mended) || !repair && len(list) > 0 {
+		if repair != (len(list) == 1 && list[0].Repaired) || !repair && len(list) > 0 {
 			t.Errorf("repair %v: %+v", repair, list)
 		}
 	}

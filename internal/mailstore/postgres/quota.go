@@ -329,8 +329,8 @@ func (t *tx) SetQuota(op string, id mailbox.AccountID, l *mailbox.QuotaLimits) e
 }
 
 // RecountQuota implements mailstore.Quotas.
-func (s *Store) RecountQuota(ctx context.Context, id mailbox.AccountID, mend bool) (was, is mailbox.QuotaUsage, err error) {
-	was, counted, err := s.recount(ctx, id, mend)
+func (s *Store) RecountQuota(ctx context.Context, id mailbox.AccountID, repair bool) (was, is mailbox.QuotaUsage, err error) {
+	was, counted, err := s.recount(ctx, id, repair)
 	if err != nil {
 		return mailbox.QuotaUsage{}, mailbox.QuotaUsage{}, err
 	}
@@ -342,9 +342,9 @@ func (s *Store) RecountQuota(ctx context.Context, id mailbox.AccountID, mend boo
 }
 
 // recount is like RecountQuota, but returns the usage by messages and by keywords separately. If
-// mend is set, an account with wrong usage is locked and counted again, so that the result is exact
+// repair is set, an account with wrong usage is locked and counted again, so that the result is exact
 // while mail arrives. Other accounts are not locked.
-func (s *Store) recount(ctx context.Context, id mailbox.AccountID, mend bool) (mailbox.QuotaUsage, semantics.Usage, error) {
+func (s *Store) recount(ctx context.Context, id mailbox.AccountID, repair bool) (mailbox.QuotaUsage, semantics.Usage, error) {
 	const op = "recount quota"
 	var was mailbox.QuotaUsage
 	var is semantics.Usage
@@ -372,7 +372,7 @@ func (s *Store) recount(ctx context.Context, id mailbox.AccountID, mend bool) (m
 	if err == nil && !a.found {
 		err = refuse(mailbox.NonExistent, op, "no such account")
 	}
-	if err != nil || !mend || a.used == is.Total() {
+	if err != nil || !repair || a.used == is.Total() {
 		return a.used, is, err
 	}
 	err = s.write(ctx, &request{op: op, account: id, run: func(t *tx) error {

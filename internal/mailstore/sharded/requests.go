@@ -334,10 +334,10 @@ func (s *Store) SetQuota(ctx context.Context, account mailbox.AccountID, l *mail
 }
 
 func (s *Store) RecountQuota(
-	ctx context.Context, account mailbox.AccountID, mend bool,
+	ctx context.Context, account mailbox.AccountID, repair bool,
 ) (was, is mailbox.QuotaUsage, err error) {
 	err = s.on(ctx, "recount quota", account, func(p *postgres.Store) (err error) {
-		was, is, err = p.RecountQuota(ctx, account, mend)
+		was, is, err = p.RecountQuota(ctx, account, repair)
 		return err
 	})
 	return was, is, err

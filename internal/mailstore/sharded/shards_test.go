@@ -251,7 +251,7 @@ func TestUnfinishedUsers(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	if _, err := sh.store.Load().AddAccount(ctx, mailbox.User{Name: "bob", Account: p.Account, Aliases: []string{"bob-alias"}}, nil); err != nil {
+	if _, err := sh.store.Load().AddAccount(ctx, mailbox.User{Name: "bob", Account: p.Account, Aliases: []string{"bob-alias"}}, nil, nil); err != nil {
 		t.Fatal(err)
 	}
 	for _, name := range []string{"bob", "bob-alias"} {

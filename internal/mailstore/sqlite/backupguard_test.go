@@ -120,7 +120,7 @@ func TestCheckWithDamagedPage(t *testing.T) {
 			add(t, s, inbox, mail(3, 100))
 			zeroRootPage(t, s, table)
 			found := check(t, open(t, s.o), true)
-			if len(found) == 0 || slices.ContainsFunc(found, func(f mailstore.Finding) bool { return f.Mended }) {
+			if len(found) == 0 || slices.ContainsFunc(found, func(f mailstore.Finding) bool { return f.Repaired }) {
 				t.Errorf("%+v", found)
 			}
 		})

@@ -203,7 +203,7 @@ func TestRepairBundles(t *testing.T) {
 		before := pageOf(t, s, inbox, mailstore.Filter{})[0].ModSeq
 		spoil(t, s, sql)
 		for _, repair := range []bool{false, true} {
-			if found := check(t, s, repair); len(found) == 0 || !strings.Contains(found[0].What, "a bundle differs") || found[0].Mended != repair {
+			if found := check(t, s, repair); len(found) == 0 || !strings.Contains(found[0].What, "a bundle differs") || found[0].Repaired != repair {
 				t.Fatalf("%s, repair %v: %+v", sql, repair, found)
 			}
 		}
@@ -262,7 +262,7 @@ func TestRepairKeptBundles(t *testing.T) {
 		t.Fatal(err)
 	}
 	spoil(t, s, `UPDATE bundles SET data = x'ff' WHERE last = 8`)
-	if found := check(t, s, true); len(found) != 1 || !found[0].Mended || len(check(t, s, false)) > 0 {
+	if found := check(t, s, true); len(found) != 1 || !found[0].Repaired || len(check(t, s, false)) > 0 {
 		t.Errorf("%+v", found)
 	}
 }

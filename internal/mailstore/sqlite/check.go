@@ -65,7 +65,7 @@ func (s *Store) Check(ctx context.Context, o mailstore.CheckOptions, report func
 
 // foundFault reports a fault that a repair corrects.
 func (c *checker) foundFault(format string, args ...any) {
-	c.report(mailstore.Finding{What: fmt.Sprintf(format, args...), Mended: c.repair})
+	c.report(mailstore.Finding{What: fmt.Sprintf(format, args...), Repaired: c.repair})
 }
 
 // foundLoss reports lost or damaged mail, which no repair brings back.

@@ -64,7 +64,7 @@ func (c *checker) mailbox(id mailbox.ID) error {
 	}
 	faults := n.Faults(b.Counts, b.ModSeq, b.floor)
 	if len(faults) > 0 && c.repair {
-		if err := c.mend(id); err != nil {
+		if err := c.repairBox(id); err != nil {
 			return err
 		}
 	}
@@ -74,9 +74,9 @@ func (c *checker) mailbox(id mailbox.ID) error {
 	return c.sizes(b.num)
 }
 
-// mend locks a mailbox against changes, takes its census again and repairs it. The census takes a
+// repairBox locks a mailbox against changes, takes its census again and repairs it. The census takes a
 // while, so it does not run in the writer's goroutine.
-func (c *checker) mend(id mailbox.ID) error {
+func (c *checker) repairBox(id mailbox.ID) error {
 	lock := newBoxLock()
 	defer c.s.boxLocks.end(lock)
 	err := c.s.writeFor(c.ctx, lock, opCheck, func(t *tx) error {

@@ -41,8 +41,8 @@ func (c *checker) bundlesOf(box int64) error {
 		repairErr = c.s.write(c.ctx, opCheck, func(t *tx) error { return t.unbundle(box) })
 	}
 	c.report(mailstore.Finding{
-		What:   c.place(box) + ": a bundle differs from its messages; a repair may set some flags back",
-		Mended: c.repair && repairErr == nil,
+		What:     c.place(box) + ": a bundle differs from its messages; a repair may set some flags back",
+		Repaired: c.repair && repairErr == nil,
 	})
 	return repairErr
 }

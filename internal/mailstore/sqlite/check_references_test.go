@@ -16,7 +16,7 @@ func TestRepairKeepsDetachedBody(t *testing.T) {
 			addLarge(t, s, inbox, 1, 3)
 			spoil(t, s, sql)
 			for _, f := range check(t, s, true) {
-				if f.Mended {
+				if f.Repaired {
 					t.Errorf("repaired: %+v", f)
 				}
 			}

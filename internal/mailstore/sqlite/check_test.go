@@ -151,7 +151,7 @@ func TestCheckFinds(t *testing.T) {
 				for _, f := range check(t, s, repair) {
 					if strings.Contains(f.What, c.want) {
 						hits++
-						if f.Mended && !repair {
+						if f.Repaired && !repair {
 							t.Errorf("mended without being asked: %+v", f)
 						}
 					}
@@ -324,7 +324,7 @@ func TestCheckAfterCrash(t *testing.T) {
 	if found := check(t, s, false); len(found) > 0 {
 		t.Errorf("check: %+v", found)
 	}
-	if found := check(t, s, true); len(found) != 1 || !found[0].Mended {
+	if found := check(t, s, true); len(found) != 1 || !found[0].Repaired {
 		t.Errorf("repair: %+v", found)
 	}
 }

@@ -132,7 +132,7 @@ func TestCheckKept(t *testing.T) {
 	if err := s.exec(t.Context(), "test", `UPDATE kept SET messages = 7, size = 1`); err != nil {
 		t.Fatal(err)
 	}
-	if list := check(t, s, true); len(list) != 1 || !list[0].Mended {
+	if list := check(t, s, true); len(list) != 1 || !list[0].Repaired {
 		t.Errorf("check: %+v", list)
 	}
 	if list := check(t, s, false); len(list) > 0 {

@@ -197,7 +197,7 @@ func (k *killed) verify(t *testing.T, s *Store, a mailbox.AccountID, boxes []mai
 		}
 	}
 	for _, f := range check(t, s, true) {
-		if !strings.Contains(f.What, "blob") || !f.Mended { // a blob whose append was not committed
+		if !strings.Contains(f.What, "blob") || !f.Repaired { // a blob whose append was not committed
 			t.Errorf("check: %+v", f)
 		}
 	}

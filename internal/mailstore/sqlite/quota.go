@@ -238,9 +238,9 @@ func (t *tx) SetQuota(op string, account mailbox.AccountID, l *mailbox.QuotaLimi
 
 // RecountQuota implements mailstore.Quotas. New and removed mail changes the recorded usage and the
 // real usage equally. So RecountQuota finds their difference in one snapshot, without the writer.
-func (s *Store) RecountQuota(ctx context.Context, account mailbox.AccountID, mend bool) (was, is mailbox.QuotaUsage, err error) {
+func (s *Store) RecountQuota(ctx context.Context, account mailbox.AccountID, repair bool) (was, is mailbox.QuotaUsage, err error) {
 	const op = "recount quota"
-	if mend { // two concurrent runs would both add the same correction
+	if repair { // two concurrent runs would both add the same correction
 		s.recount.Lock()
 		defer s.recount.Unlock()
 	}
@@ -257,7 +257,7 @@ func (s *Store) RecountQuota(ctx context.Context, account mailbox.AccountID, men
 		is.Mailboxes = was.Mailboxes // this number is always counted, never recorded
 		return err
 	})
-	if err != nil || !mend || was == is {
+	if err != nil || !repair || was == is {
 		return was, is, err
 	}
 	const correct = `UPDATE accounts SET storage = storage + ?, messages = messages + ? WHERE id = ?`

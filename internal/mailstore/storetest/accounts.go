@@ -237,8 +237,8 @@ func testRecountQuota(f *fixture) {
 	a, inbox := f.inbox()
 	f.fill(inbox, 3)
 	f.must(f.store.Delete(f.ctx, a, f.create(a, "x").Name))
-	for _, mend := range []bool{false, true} {
-		was, is, err := f.store.RecountQuota(f.ctx, a, mend)
+	for _, repair := range []bool{false, true} {
+		was, is, err := f.store.RecountQuota(f.ctx, a, repair)
 		f.must(err)
 		want := mailbox.QuotaUsage{Storage: 300, Messages: 3, Mailboxes: 1}
 		f.equal("was, is", []any{was, is}, []any{want, want})

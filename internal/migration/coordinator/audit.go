@@ -173,8 +173,8 @@ func (a *Audit) refresh() {
 	}
 }
 
-// hazards returns one problem for each pair of places.
-func (a *Audit) hazards() (list []status.Hazard) {
+// problems returns one problem for each pair of places.
+func (a *Audit) problems() (list []status.ReportedProblem) {
 	a.refresh()
 	users := map[placePair][]string{}
 	for _, d := range a.latest() {
@@ -183,14 +183,14 @@ func (a *Audit) hazards() (list []status.Hazard) {
 		}
 	}
 	for pair, names := range users {
-		list = append(list, pair.hazard(names))
+		list = append(list, pair.problem(names))
 	}
-	slices.SortFunc(list, func(a, b status.Hazard) int { return strings.Compare(a.Subject, b.Subject) })
+	slices.SortFunc(list, func(a, b status.ReportedProblem) int { return strings.Compare(a.Subject, b.Subject) })
 	return list
 }
 
-func (p placePair) hazard(users []string) status.Hazard {
-	h := status.Hazard{Kind: status.MigrationConflict, Users: users}
+func (p placePair) problem(users []string) status.ReportedProblem {
+	h := status.ReportedProblem{Kind: status.MigrationConflict, Users: users}
 	if p.byFile {
 		h.Subject = "migrations/: " + p.served + " or " + p.other
 		h.Text = fmt.Sprintf("Users are served at %s, but the folder migrations shows a switch to %s of which this node has no record.",

@@ -8,7 +8,7 @@
 //	plan.go         finds and checks source and target
 //	moves.go        administrators move users without a copy, or drop their records
 //	records.go      lists the records
-//	hazards.go      problems for "imapd status"
+//	problems.go      problems for "imapd status"
 //	notes.go        Notes: the built-in store's copy of the records
 //	audit.go        Audit: compares the records with the routes, and with files (switchfiles.go)
 package coordinator

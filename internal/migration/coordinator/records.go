@@ -9,9 +9,6 @@ import (
 	"github.com/starling-mail/starling/internal/proxy/placement"
 )
 
-// maxCountedUsers limits migrationplan.RecordCount.Users.
-const maxCountedUsers = 10
-
 // Records implements migrationplan.Coordinator.
 func (c *Coordinator) Records(ctx context.Context, users []string) ([]migrationplan.Record, error) {
 	if err := c.o.Gate.Known(ctx); err != nil {
@@ -54,7 +51,6 @@ func (c *Coordinator) CountRecords(ctx context.Context) (count migrationplan.Rec
 	if err := c.o.Gate.Known(ctx); err != nil {
 		return count, err
 	}
-	count.Total, count.Blocking, count.Users = c.o.Director.CountPlacements(maxCountedUsers)
-	slices.Sort(count.Users)
+	count.Total = c.o.Director.CountPlacements()
 	return count, nil
 }

@@ -188,9 +188,11 @@ func TestPauseLastsAsLongAsCommand(t *testing.T) {
 		c := l.migrate(migrationplan.Claim, migrationplan.Pause)
 		synctest.Sleep(pauseLimit / 2)
 		l.wantDeliveries(nowhere, nowhere, nowhere)
-		showsPause := func(h status.Hazard) bool { return h.Subject == "pause" && slices.Equal(h.Users, []string{migrant}) }
-		if !slices.ContainsFunc(l.last().Hazards(), showsPause) {
-			l.t.Errorf("the status has %+v", l.last().Hazards())
+		showsPause := func(h status.ReportedProblem) bool {
+			return h.Subject == "pause" && slices.Equal(h.Users, []string{migrant})
+		}
+		if !slices.ContainsFunc(l.last().Problems(), showsPause) {
+			l.t.Errorf("the status has %+v", l.last().Problems())
 		}
 
 		l.setFault(resumeUser, func(context.Context, func() error) error { return context.DeadlineExceeded })

@@ -131,6 +131,7 @@ func New(o Options) (*Director, error) {
 		d.self = o.Peers.Self()
 		silence = max(saved, settings.Lease+settings.Pause)
 	}
+	// The decisions are in a directory while records have a place. So that directory also reveals a lost file of records.
 	if err := o.Placements.CheckExists(); err != nil && o.Decisions.file.inFolder {
 		return nil, err
 	}

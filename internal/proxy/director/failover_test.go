@@ -10,9 +10,9 @@ import (
 	"time"
 
 	"github.com/starling-mail/starling/e2e/testhost"
+	"github.com/starling-mail/starling/internal/frontend/callout"
 	"github.com/starling-mail/starling/internal/frontend/ending"
 	"github.com/starling-mail/starling/internal/proxy/health"
-	"github.com/starling-mail/starling/internal/telemetry/callout"
 )
 
 // A failoverSim has users who stay connected while deliveries fail, and while verdicts are made up.

@@ -7,7 +7,7 @@ import (
 	"time"
 
 	"github.com/starling-mail/starling/internal/format/nodemsg"
-	"github.com/starling-mail/starling/internal/telemetry/callout"
+	"github.com/starling-mail/starling/internal/frontend/callout"
 )
 
 // refusing begins the key of the decision about the LMTP server with an address. Nodes make this decision

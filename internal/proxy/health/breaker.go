@@ -7,7 +7,7 @@ import (
 	"time"
 
 	"github.com/starling-mail/starling/internal/base/backoff"
-	"github.com/starling-mail/starling/internal/telemetry/clientstage"
+	"github.com/starling-mail/starling/internal/frontend/clientstage"
 )
 
 const (

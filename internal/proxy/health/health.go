@@ -13,7 +13,7 @@ import (
 	"time"
 
 	"github.com/starling-mail/starling/internal/base/lru"
-	"github.com/starling-mail/starling/internal/telemetry/callout"
+	"github.com/starling-mail/starling/internal/frontend/callout"
 )
 
 // A Service is a part of a server that can fail on its own.

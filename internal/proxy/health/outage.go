@@ -4,7 +4,7 @@ import (
 	"fmt"
 	"time"
 
-	"github.com/starling-mail/starling/internal/telemetry/callout"
+	"github.com/starling-mail/starling/internal/frontend/callout"
 )
 
 // This file takes the results that concern a server directly, whichever accounts have failed.

@@ -15,8 +15,8 @@ import (
 
 	"github.com/starling-mail/starling/internal/auth"
 	"github.com/starling-mail/starling/internal/frontend"
+	"github.com/starling-mail/starling/internal/frontend/clientstage"
 	"github.com/starling-mail/starling/internal/frontend/ending"
-	"github.com/starling-mail/starling/internal/telemetry/clientstage"
 	"github.com/starling-mail/starling/mailbox"
 )
 

@@ -93,23 +93,6 @@ func (t *Table) Placed() int {
 	return t.placed
 }
 
-// SomePlaced returns up to limit users whose records have a Place, in no order.
-func (t *Table) SomePlaced(limit int) (users []string) {
-	t.mu.RLock()
-	defer t.mu.RUnlock()
-	for _, bucket := range t.buckets[:] {
-		for user, r := range bucket {
-			if len(users) == limit {
-				return users
-			}
-			if r.Place != "" {
-				users = append(users, user)
-			}
-		}
-	}
-	return users
-}
-
 // Upstreams returns the number of users whom the records lead to each backend, and to Local.
 func (t *Table) Upstreams() map[string]int {
 	t.mu.RLock()

@@ -73,7 +73,7 @@ var notForProxies = []struct {
 		"annotations", "URL keys", "rights", "private seen"}},
 	{"the server assigns UIDs; IMAP has no way to request them", []string{"append with uids", "adopt uids"}},
 	{"the server has limits of its own", []string{storetest.OwnLimits, "mailbox limits"}},
-	{"the server parses messages, and may refuse or mend them", []string{storetest.OwnMessages}},
+	{"the server parses messages, and may refuse or repair them", []string{storetest.OwnMessages}},
 	{"the server chooses where RFC 9051 leaves a choice", []string{storetest.OwnMailboxes}},
 	{`the server gives \Recent to one of its connections, which may be the watcher`, []string{"recent"}},
 	{"pages have only flags; the fetcher streams all other data", []string{"page of large rows"}},

@@ -12,6 +12,9 @@
 //
 // # Files
 //
+// Begin with store.go, account.go and session.go. Then follow a command from remote.go, and a change from
+// watcher.go to publish.go.
+//
 // The state:
 //
 //	store.go, server.go             the Store and its backends

@@ -26,11 +26,11 @@ func clockHasJumped(store localStore) bool {
 	return false
 }
 
-// hazards returns the signs of an operator's mistake or of lost mail.
-func (n *eventStage) hazards() (list []status.Hazard) {
+// problems returns the signs of an operator's mistake or of lost mail.
+func (n *eventStage) problems() (list []status.ReportedProblem) {
 	for _, c := range n.local.Cleaners() {
 		for _, p := range c.Problems() {
-			list = append(list, status.Hazard{
+			list = append(list, status.ReportedProblem{
 				Kind:    status.CleanupStopped,
 				Subject: p.Subject,
 				Text:    p.Text,
@@ -40,7 +40,7 @@ func (n *eventStage) hazards() (list []status.Hazard) {
 		}
 	}
 	for _, w := range config.AmbiguousRetentions(n.config.Load()) {
-		list = append(list, status.Hazard{
+		list = append(list, status.ReportedProblem{
 			Kind:    status.CleanupStopped,
 			Subject: w.Key,
 			Text:    w.String() + ".",
@@ -48,7 +48,7 @@ func (n *eventStage) hazards() (list []status.Hazard) {
 		})
 	}
 	if backup := n.local.BackupState(); backup.Vanished != "" {
-		list = append(list, status.Hazard{
+		list = append(list, status.ReportedProblem{
 			Kind:    status.BackupDamaged,
 			Subject: backup.Folder,
 			Text:    "Earlier backups have vanished.",
@@ -58,7 +58,7 @@ func (n *eventStage) hazards() (list []status.Hazard) {
 	}
 	if s, ok := n.local.(damagedLogLister); ok {
 		for _, path := range s.DamagedLogs() {
-			list = append(list, status.Hazard{
+			list = append(list, status.ReportedProblem{
 				Kind:    status.StoreFault,
 				Subject: path,
 				Text:    "The last changes before a crash were lost, because the write-ahead log was damaged or missing.",
@@ -72,33 +72,33 @@ func (n *eventStage) hazards() (list []status.Hazard) {
 		cause = last.cause
 	}
 	if cause != "" {
-		list = append(list, status.Hazard{Kind: status.RecipientsInDoubt, Text: "Some recipients cannot be resolved, so their mail is deferred.", Cause: cause})
+		list = append(list, status.ReportedProblem{Kind: status.RecipientsInDoubt, Text: "Some recipients cannot be resolved, so their mail is deferred.", Cause: cause})
 	}
 	list = append(list, n.strandedUsers...)
-	list = append(list, n.probeHazards()...)
+	list = append(list, n.probeProblems()...)
 	return append(list, n.faultyFiles()...)
 }
 
 // faultyFiles reports the passwd-files that the node cannot read, or has not read to their end.
-func (n *storeStage) faultyFiles() (list []status.Hazard) {
+func (n *storeStage) faultyFiles() (list []status.ReportedProblem) {
 	if n.sources == nil {
 		return nil
 	}
 	for path, fault := range n.sources.FileFaults() {
-		hazard := status.Hazard{Kind: status.LoginSourceFailing, Subject: path, Cause: fault.Error()}
+		problem := status.ReportedProblem{Kind: status.LoginSourceFailing, Subject: path, Cause: fault.Error()}
 		switch {
 		case isUnreadable(fault):
-			hazard.Text = "The passwd-file " + path + " cannot be read."
-			hazard.Impact = "Changes of its users and passwords have no effect, and mail for unknown names is deferred. " +
+			problem.Text = "The passwd-file " + path + " cannot be read."
+			problem.Impact = "Changes of its users and passwords have no effect, and mail for unknown names is deferred. " +
 				"After a restart, none of its users can log in."
-			hazard.Remedy = "Restore the file, or let the node's user read it."
+			problem.Remedy = "Restore the file, or let the node's user read it."
 		case errors.Is(fault, textfile.ErrTooLarge):
-			hazard.Text = "The passwd-file " + path + " exceeds a limit. Logins and mail of the users who were not read get a temporary error."
-			hazard.Remedy = "Divide the file among several [[auth.source]] tables."
+			problem.Text = "The passwd-file " + path + " exceeds a limit. Logins and mail of the users who were not read get a temporary error."
+			problem.Remedy = "Divide the file among several [[auth.source]] tables."
 		default: // bad lines concern only their users
 			continue
 		}
-		list = append(list, hazard)
+		list = append(list, problem)
 	}
 	return list
 }

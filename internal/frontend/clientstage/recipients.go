@@ -5,7 +5,7 @@ import (
 	"slices"
 	"time"
 
-	"github.com/starling-mail/starling/internal/telemetry/callout"
+	"github.com/starling-mail/starling/internal/frontend/callout"
 )
 
 // This file keeps the recipients who have received mail, through this node or another one.

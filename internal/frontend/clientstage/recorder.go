@@ -10,7 +10,7 @@ import (
 	"time"
 
 	"github.com/starling-mail/starling/internal/base/lru"
-	"github.com/starling-mail/starling/internal/telemetry/callout"
+	"github.com/starling-mail/starling/internal/frontend/callout"
 	"github.com/starling-mail/starling/internal/telemetry/latency"
 )
 

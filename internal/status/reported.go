@@ -2,7 +2,7 @@ package status
 
 import "cmp"
 
-// The kinds of hazards.
+// The kinds of problems.
 const (
 	RecipientsInDoubt Kind = "recipients_in_doubt"
 	CleanupStopped    Kind = "cleanup_stopped"
@@ -17,9 +17,9 @@ const (
 	MasterUnchecked       Kind = "master_unchecked"
 )
 
-// A Hazard is a sign of an operator's mistake or of lost mail, which the store or the node has
+// A ReportedProblem is a sign of an operator's mistake or of lost mail, which the store or the node has
 // already put in words.
-type Hazard struct {
+type ReportedProblem struct {
 	Kind        Kind
 	Subject     string
 	Text, Cause string
@@ -29,8 +29,8 @@ type Hazard struct {
 	Passing     bool // it is expected after a restart, failover or restore, and ends by itself
 }
 
-// Problem returns the hazard as a Problem.
-func (h Hazard) Problem() Problem {
+// Problem returns the problem as a Problem.
+func (h ReportedProblem) Problem() Problem {
 	p := newProblem(h.Kind, h.Subject, "%s", h.Text).because(h.Cause)
 	p.Remedy = cmp.Or(h.Remedy, p.Remedy)
 	p.Impact = cmp.Or(h.Impact, p.Impact)

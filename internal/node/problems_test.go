@@ -11,8 +11,8 @@ import (
 	"github.com/starling-mail/starling/internal/status"
 )
 
-// TestHazardsOfRetentionAndBackups: the node starts with "6m", and reports it and vanished backups.
-func TestHazardsOfRetentionAndBackups(t *testing.T) {
+// TestProblemsOfRetentionAndBackups: the node starts with "6m", and reports it and vanished backups.
+func TestProblemsOfRetentionAndBackups(t *testing.T) {
 	s, err := Start(t.Context(), load(t, "[store]\ndeleted_retention = '6m'"), Options{Log: zerolog.Nop()})
 	if err != nil {
 		t.Fatal(err)
@@ -27,7 +27,7 @@ func TestHazardsOfRetentionAndBackups(t *testing.T) {
 			t.Fatal(err, backupErr)
 		}
 	}
-	got := s.hazards()
+	got := s.problems()
 	if len(got) != 2 || !strings.Contains(got[0].Text, `"180d"`) || got[1].Kind != status.BackupDamaged {
 		t.Errorf("got %+v, want the retention and the backups", got)
 	}

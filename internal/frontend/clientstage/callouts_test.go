@@ -6,7 +6,7 @@ import (
 	"testing"
 	"time"
 
-	"github.com/starling-mail/starling/internal/telemetry/callout"
+	"github.com/starling-mail/starling/internal/frontend/callout"
 )
 
 const testServer = "a:24"

@@ -27,8 +27,8 @@ func (c *Coordinator) hasLeftSource(r placement.Record) bool {
 	return route != placement.Place(r.Migration.From).Upstream()
 }
 
-// Hazards returns the problems of migrations.
-func (c *Coordinator) Hazards() (list []status.Hazard) {
+// Problems returns the problems of migrations.
+func (c *Coordinator) Problems() (list []status.ReportedProblem) {
 	var unfinished, stuck, rerouted []string
 	nodes := c.o.Cluster.Others()
 	for _, r := range c.o.Director.Unfinished() {
@@ -44,7 +44,7 @@ func (c *Coordinator) Hazards() (list []status.Hazard) {
 	}
 	add := func(kind status.Kind, subject, text, remedy string, users []string) {
 		if len(users) > 0 {
-			list = append(list, status.Hazard{Kind: kind, Subject: subject, Text: text, Remedy: remedy, Users: users})
+			list = append(list, status.ReportedProblem{Kind: kind, Subject: subject, Text: text, Remedy: remedy, Users: users})
 		}
 	}
 	add(status.MigrationUnfinished, "", "Migrations were refused, have failed or were interrupted.", "", unfinished)
@@ -59,14 +59,14 @@ func (c *Coordinator) Hazards() (list []status.Hazard) {
 	add(status.MigrationConflict, "store", "Migrated users have mail in the built-in store, but are served elsewhere.",
 		`Choose the place with "imapd upstream move USER PLACE --yes". PLACE is local, or the name of the [[upstream]].`,
 		c.o.Notes.usersWith(routedAway))
-	return slices.Concat(list, c.missingUpstreams(), c.o.Audit.hazards())
+	return slices.Concat(list, c.missingUpstreams(), c.o.Audit.problems())
 }
 
 // usualPause is the time after which the status shows a pause. Most take less than a second.
 const usualPause = 3 * time.Second
 
 // longPauses reports the users whom a migration has paused on this node.
-func (c *Coordinator) longPauses() []status.Hazard {
+func (c *Coordinator) longPauses() []status.ReportedProblem {
 	var users []string
 	for _, name := range c.o.Gate.PausedFor(usualPause) {
 		if user := c.o.Director.PlacementOf(name).User; user != "" {
@@ -76,7 +76,7 @@ func (c *Coordinator) longPauses() []status.Hazard {
 	if len(users) == 0 {
 		return nil
 	}
-	return []status.Hazard{{
+	return []status.ReportedProblem{{
 		Kind:    status.MigrationUnfinished,
 		Subject: "pause",
 		Text:    "A migration has paused users for its last copy.",
@@ -87,9 +87,9 @@ func (c *Coordinator) longPauses() []status.Hazard {
 	}}
 }
 
-func (c *Coordinator) missingUpstreams() (list []status.Hazard) {
+func (c *Coordinator) missingUpstreams() (list []status.ReportedProblem) {
 	for upstream, users := range c.o.Director.MovedToMissing() {
-		list = append(list, status.Hazard{
+		list = append(list, status.ReportedProblem{
 			Kind:    status.MigrationConflict,
 			Subject: "moves to " + upstream,
 			Text:    fmt.Sprintf("Moves keep %s at %s, which is not in the configuration.", display.Count(len(users), "user"), upstream),
@@ -110,14 +110,14 @@ func (c *Coordinator) missingUpstreams() (list []status.Hazard) {
 }
 
 // MissingUpstream reports the records that lead to a backend, or to placement.Local, which is not configured.
-func MissingUpstream(upstream string, records []placement.Record) status.Hazard {
+func MissingUpstream(upstream string, records []placement.Record) status.ReportedProblem {
 	var users []string
 	for _, r := range records {
 		if r.Place.Upstream() == upstream || string(r.Place) == upstream {
 			users = append(users, r.User)
 		}
 	}
-	return status.Hazard{
+	return status.ReportedProblem{
 		Kind:    status.MigrationConflict,
 		Subject: upstream,
 		Text:    fmt.Sprintf("The records of migrations keep %s at %s, which is not in the configuration.", display.Count(len(users), "user"), upstream),
