@@ -158,7 +158,7 @@ func TestComparisonMarksLosses(t *testing.T) {
 		"cost":           {"Starling": 6, "Starling, relay": 4, "nginx": 9},
 	} {
 		for peer, value := range figures {
-			r.add(table, peer, "login_cpu_ms", value)
+			r.add(table, peer, "paused_cpu_us", value)
 		}
 	}
 	const want = "| **5.00** / 6.00 | 3.10 / 4.00 | 3.00 / 9.00 | 8.00 / not measured |"

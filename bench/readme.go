@@ -8,15 +8,11 @@ const margin = 1.1
 
 // comparisonRows are the figures of the README, which are all better if lower.
 var comparisonRows = []struct{ table, name, label string }{
-	{"cost", "login_cpu_ms", "CPU time for a login, ms"},
-	{"cost", "mail_cpu_ms", "CPU time for a device that reads a new message, ms"},
-	{"cost", "paused_cpu_us", "CPU time for a command after a pause, µs"},
-	{"cost", "idle_cpu_ms", "CPU time for 2,000 idle clients, ms a second"},
+	{"latency", "deliver_p50_ms", "new mail reaches an idle client on another node, ms"},
 	{"cost", "idle_kib", "memory for an idle client, KiB"},
 	{"site", "webmail_cpu_ms", "CPU time of proxy and Dovecot for a click in webmail, ms"},
 	{"site", "poll_cpu_ms", "the same for a poll of 15 folders, ms"},
-	{"distance", "pipestore_ms", "100 pipelined flag changes, backend 40 ms away, ms"},
-	{"distance", "pipeappend_ms", "100 pipelined uploads of 4 KB there, ms"},
+	{"cost", "paused_cpu_us", "CPU time of the proxy for a command after a pause, µs"},
 }
 
 // comparison returns the README's table, whose cells have the figures without and with TLS to the backend.
@@ -27,9 +23,11 @@ func (r results) comparison() string {
 	for _, f := range comparisonRows {
 		cells := []string{f.label}
 		for _, p := range peers {
-			without := r.comparedCell(f.table+plaintextSuffix, p, f.name)
-			with := r.comparedCell(f.table, p, f.name)
-			cells = append(cells, without+" / "+with)
+			figures := r.comparedCell(f.table, p, f.name)
+			if f.table != "latency" { // which is measured only once
+				figures = r.comparedCell(f.table+plaintextSuffix, p, f.name) + " / " + figures
+			}
+			cells = append(cells, figures)
 		}
 		text += "| " + strings.Join(cells, " | ") + " |\n"
 	}

@@ -21,8 +21,8 @@ $b touch /var/lib/nfs/etab /var/lib/nfs/rmtab
 
 $b hostname "$name"
 $b ip link set lo up
-$b ip addr add "$address/24" dev eth0
-$b ip link set eth0 up
+$b ip addr add "$address/24" dev vec0
+$b ip link set vec0 up
 
 export PATH=/tools/sbin:/tools/usr/sbin:/usr/sbin:/usr/bin
 export LD_LIBRARY_PATH=/tools/usr/lib/x86_64-linux-gnu:/tools/lib/x86_64-linux-gnu

@@ -59,7 +59,7 @@ func (m *Machine) boot(ctx context.Context) (err error) {
 		tools + "/usr/bin/linux.uml", "mem=512M", "uml_dir=" + m.dir,
 		"root=/dev/root", "rootfstype=hostfs", "rootflags=" + m.dir + "/root", "ro", "init=/init",
 		"con=null", "con0=null,fd:1",
-		fmt.Sprintf("eth0=tuntap,tap0,02:00:00:00:00:%02x", ip[3]),
+		fmt.Sprintf("vec0:transport=tap,ifname=tap0,mac=02:00:00:00:00:%02x", ip[3]),
 		"name=" + m.Name, "address=" + m.Host, "tools=" + tools, "shared=" + m.dir + "/shared",
 	}, m.options)
 	shell := testhost.Endpoint{Network: "tcp", Addr: net.JoinHostPort(m.Host, shellPort)}
