@@ -40,7 +40,13 @@ func (c *Subjects) accountOf(operation any) mailbox.AccountID {
 
 // note remembers the account of an operation's subject, unless it is zero. c may be nil.
 func (c *Subjects) note(operation any, account mailbox.AccountID) {
-	if c != nil && !account.IsZero() {
+	if c == nil || account.IsZero() {
+		return
+	}
+	switch operation.(type) {
+	case RemoveUser, RenameUser: // the command has freed the name itself, and a search for the account would read all users
+		c.accounts.Delete(subjectOf(operation))
+	default:
 		c.accounts.LoadOrStore(subjectOf(operation), account)
 	}
 }

@@ -35,7 +35,7 @@ func (s *apiSite) tryAccountRoutes(operations map[string]*apiOperation) (tried [
 		{"DELETE /v1/users/{user}", id, "", ""},
 	} {
 		op := operations[step.route]
-		request := strings.NewReplacer("{user}", "ann%40example.org", "{name}", "a%2Fb%20c").Replace(step.route) + step.query + " " + step.body
+		request := strings.NewReplacer("{user}", "ann%40example.org", "{name}", "a%2Bb%20c").Replace(step.route) + step.query + " " + step.body
 		s.call("", request, http.StatusUnauthorized)
 		s.call(writingToken, request, http.StatusForbidden)
 		if strings.HasPrefix(request, "GET") {
