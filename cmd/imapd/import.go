@@ -11,6 +11,7 @@ import (
 	"github.com/starling-mail/starling/internal/admin"
 	"github.com/starling-mail/starling/internal/base/display"
 	"github.com/starling-mail/starling/internal/transfer"
+	"github.com/starling-mail/starling/mailbox"
 )
 
 // journals is the directory below data_dir for the journals of imports.
@@ -107,6 +108,9 @@ func (a *app) importMail(ctx context.Context, user, path string, o transfer.Opti
 	fmt.Fprintf(a.stdout, "%s: %s, %s imported, %d here already, %d failed\n",
 		source.Kind, display.Count(result.Folders, "folder"), display.Count(result.Messages, "message"), result.Known, result.Failed)
 	if err != nil {
+		if _, gone := control.Mail(ctx, user); mailbox.KindOf(gone) == mailbox.NonExistent { // a repetition might fill the name's next owner
+			return gone
+		}
 		return fmt.Errorf("%w\nRun the same command again to continue", err)
 	}
 	if !report.Complete() {

@@ -6,6 +6,7 @@ import (
 	"io/fs"
 	"os"
 	"path/filepath"
+	"strings"
 
 	"github.com/spf13/cobra"
 
@@ -74,6 +75,9 @@ func (i *scriptImport) run(path string) (err error) {
 	if err != nil {
 		return err
 	}
+	if err := i.refuseDomain(homes); err != nil {
+		return err
+	}
 	for _, home := range homes {
 		if err := i.importHome(home); err != nil {
 			return fmt.Errorf("%s: %w", display.Printable(home.Name), err)
@@ -85,6 +89,25 @@ func (i *scriptImport) run(path string) (err error) {
 		return err
 	}
 	return i.finish(c, path)
+}
+
+// refuseDomain returns an error if the directory is that of one domain. Its homes would go to the users with the same
+// names in auth.default_domain.
+func (i *scriptImport) refuseDomain(homes []scriptdir.Home) error {
+	for _, home := range homes {
+		if strings.Contains(home.Name, "@") {
+			continue
+		}
+		address := home.Name + "@" + i.dir.Name()
+		owner, err := i.app.do(admin.FindOwner{Name: address})
+		if err != nil {
+			return err
+		}
+		if owner.User != "" && i.app.normalized(address) != i.app.normalized(home.Name) {
+			return fmt.Errorf("this is the directory of the domain %s: name the one above it", display.Printable(i.dir.Name()))
+		}
+	}
+	return nil
 }
 
 // check compiles the active scripts.

@@ -90,7 +90,11 @@ func (o RestoreUserFrom) do(ctx context.Context, s *Service) (_ User, err error)
 	for _, line := range omissionsOf(backup) {
 		r.damage.Add(line)
 	}
-	return publicUser(r.new), damagedInBackup(opRestoreUser, &r.damage)
+	restored, err := findAccount(ctx, s.binding.store, r.new.Name, r.new.Account) // it may have been renamed
+	if err != nil {
+		return User{}, err
+	}
+	return publicUser(restored), damagedInBackup(opRestoreUser, &r.damage)
 }
 
 // A userRestorer restores one account from a backup.

@@ -43,9 +43,16 @@ func (r *run) findScript(ctx context.Context) {
 // tryScripts is copyScripts for a dry run.
 func (r *run) tryScripts(ctx context.Context) {
 	texts, active := r.sourceScripts(ctx)
-	err := filters.Scripts{Texts: texts, Active: active}.CheckActive(r.Config.Sieve.SMTP != "")
+	scripts := filters.Scripts{Texts: texts, Active: active}
+	err := scripts.CheckActive(r.Config.Sieve.SMTP != "")
 	if err != nil {
 		r.noteSieve("the active Sieve script would not work here: %v", err)
+	}
+	for _, box := range scripts.Mailboxes() {
+		i := slices.IndexFunc(r.result.Renamed, func(rename Rename) bool { return rename.From == box.Name })
+		if i >= 0 {
+			r.noteSieve("the active Sieve script files into %q, which becomes %q: change the script after the switch", box.Name, r.result.Renamed[i].To)
+		}
 	}
 }
 

@@ -13,6 +13,7 @@ import (
 	"github.com/starling-mail/starling/internal/migration/coordinator"
 	"github.com/starling-mail/starling/internal/proxy"
 	"github.com/starling-mail/starling/internal/proxy/director"
+	"github.com/starling-mail/starling/internal/proxy/placement"
 )
 
 // servers shows and changes the servers of backends. The full name of a server is UPSTREAM/ADDRESS.
@@ -143,7 +144,8 @@ func describeVoters(out *admin.Servers, h director.Health) {
 // ServerOf implements admin.Director.
 func (s servers) ServerOf(ctx context.Context, user string) (out admin.UserServer, err error) {
 	out = admin.UserServer{User: user, Moved: s.director.Decided(director.Moved + user)}
-	if record := s.director.PlacementOf(user); record.Switch != "" {
+	record := s.director.PlacementOf(user)
+	if record.Switch != "" {
 		out.Moved = string(record.Place)
 	}
 	account, address, err := s.proxy.Find(ctx, user)
@@ -160,7 +162,10 @@ func (s servers) ServerOf(ctx context.Context, user string) (out admin.UserServe
 	if account.PoolKey != "" {
 		out.WithDomain = account.Upstream.KeepTogether == config.KeepDomain
 		// A move may concern another name of the account, or its whole domain.
-		out.Moved = cmp.Or(s.director.Decided(s.movedKey(account)), out.Moved)
+		move := s.director.Decided(s.movedKey(account))
+		if record.Switch == "" || placement.Place(move).Upstream() == out.Upstream { // a migration overrides a move at its source
+			out.Moved = cmp.Or(move, out.Moved)
+		}
 		out.Address, out.Used, err = s.director.ServerOf(ctx, out.Upstream, account.PoolKey)
 		next := serverID(out.Upstream, out.Address)
 		if s.overridesUnanswered(out.Moved) {

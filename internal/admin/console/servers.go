@@ -341,6 +341,9 @@ func withdrawalEffect(server admin.UpstreamServer, state string) string {
 		effect = "Its users are moved to the other backends, one after another. Their mail programs reconnect automatically."
 		unanswered = " It has not answered the mail or commands of %s. They stay there until it answers."
 	}
+	if server.UnansweredUsers == 0 && state != "draining" && len(server.Failing) > 0 {
+		return effect + ` If it is frozen, first stop it with "kill -9" or reset its machine: it must not resume while they are on another backend.`
+	}
 	if server.UnansweredUsers == 0 {
 		return effect
 	}

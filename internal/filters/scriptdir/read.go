@@ -62,6 +62,9 @@ func Open(path string) (*Dir, error) {
 	return &Dir{root, resolved}, nil
 }
 
+// Name returns the last element of the directory's path.
+func (d *Dir) Name() string { return filepath.Base(d.path) }
+
 // Close closes the directory.
 func (d *Dir) Close() error { return d.root.Close() }
 
@@ -189,8 +192,8 @@ func (d *Dir) Read(home Home) (Scripts, error) {
 func (d *Dir) findActive(home Home, s *Scripts) error {
 	link := filepath.Join(home.Path, activeLink)
 	target, err := os.Stat(link)
-	if errors.Is(err, fs.ErrNotExist) { // Dovecot also ignores a link to nothing
-		return nil
+	if errors.Is(err, fs.ErrNotExist) {
+		return checkDangling(link, *s)
 	}
 	if err != nil {
 		return err
@@ -210,6 +213,17 @@ func (d *Dir) findActive(home Home, s *Scripts) error {
 	}
 	s.Active = name
 	return nil
+}
+
+// checkDangling returns an error if a link to nothing names one of the scripts: the home was copied from elsewhere.
+// Otherwise Dovecot has ignored it too.
+func checkDangling(link string, s Scripts) error {
+	target, err := os.Readlink(link)
+	name := strings.TrimSuffix(filepath.Base(target), suffix)
+	if _, isRead := s.Texts[name]; err != nil || !isRead {
+		return nil
+	}
+	return fmt.Errorf("%s leads to %s, which does not exist: let it lead to %s", link, target, filepath.Join(scriptFolder, name+suffix))
 }
 
 // addPlainActive adds an active script that is a file of its own, as administrators write it by hand.

@@ -3,6 +3,7 @@ package coordinator
 import (
 	"fmt"
 	"slices"
+	"strings"
 	"time"
 
 	"github.com/starling-mail/starling/internal/base/display"
@@ -76,13 +77,14 @@ func (c *Coordinator) longPauses() []status.ReportedProblem {
 	if len(users) == 0 {
 		return nil
 	}
+	users = slices.Compact(slices.Sorted(slices.Values(users)))
 	return []status.ReportedProblem{{
 		Kind:    status.MigrationUnfinished,
 		Subject: "pause",
-		Text:    "A migration has paused users for its last copy.",
+		Text:    "A migration has paused " + strings.Join(users, ", ") + " for its last copy.", // notes show no list of users
 		Impact:  "Their logins wait, and their mail is deferred.",
 		Remedy:  `The pause ends with "imapd migrate", or at its --max-pause. To give up, run "imapd upstream move USER --back".`,
-		Users:   slices.Compact(slices.Sorted(slices.Values(users))),
+		Users:   users,
 		Passing: true,
 	}}
 }
