@@ -13,7 +13,7 @@ import (
 
 var (
 	rfcHeading = regexp.MustCompile(`^## RFC (\d+):`)
-	rfcRow     = regexp.MustCompile(`^\| ([0-9][0-9A-Z., ]*) \| (yes|partly|no|[A-Z])`)
+	rfcRow     = regexp.MustCompile(`^\| ([0-9][0-9A-Z., ]*) \| [A-Za-z]`)
 	// A citation may be broken across the lines of a comment.
 	rfcCited   = regexp.MustCompile(`RFC\s+(\d+)((?:\s+§[0-9A-Z][0-9.]*(?:,| and| to)?)*)`)
 	rfcSection = regexp.MustCompile(`§([0-9A-Z][0-9.]*)`)

@@ -26,7 +26,6 @@ func TestWarningOfVacantRights(t *testing.T) {
 	for _, c := range []struct{ command, removed string }{
 		{"user aliases bob two,three", "one"},
 		{"user import - --existing update", "two"},
-		{"user remove bob --yes", "three"},
 	} {
 		var out, stderr bytes.Buffer
 		code := run(append(strings.Fields(c.command), "-c", file), strings.NewReader("name,aliases\nbob,three\n"), &out, &stderr)

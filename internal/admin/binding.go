@@ -13,7 +13,7 @@ import (
 // A binding keeps one operation to the accounts that its names have had at first: a name may get another owner at
 // any moment. Stores change users by name, so each operation gets them only through its binding (Service.bound).
 type binding struct {
-	store   mailstore.Users
+	store   mailstore.Store
 	subject string // the normalised name of the user whom the operation concerns, or ""
 
 	mu       sync.Mutex
@@ -152,6 +152,14 @@ func (b *binding) guard(list []mailbox.UserWrite) []mailbox.UserWrite {
 type boundStore struct {
 	mailstore.Store
 	b *binding
+}
+
+// unbound returns the store itself, for code that must recognise it.
+func unbound(store mailstore.Store) mailstore.Store {
+	if bound, isBound := store.(boundStore); isBound {
+		return bound.Store
+	}
+	return store
 }
 
 func (s boundStore) User(ctx context.Context, name string) (mailbox.User, error) {

@@ -391,3 +391,17 @@ func TestBackupOfIncompleteRestore(t *testing.T) {
 		}
 	}
 }
+
+// TestSearchGetsTheStoreItself: the node uses the index only for that store.
+func TestSearchGetsTheStoreItself(t *testing.T) {
+	s := newService(t)
+	s.ParseKeys = func(_ string, in mailstore.Mail) (MailQuery, error) {
+		if in != s.Store {
+			t.Errorf("the search gets a %T", in)
+		}
+		return nil, nil
+	}
+	if err := s.Each(t.Context(), MailWork{Do: MailSearch, Keys: "ALL"}, func(MailReport) {}); err != nil {
+		t.Error(err)
+	}
+}

@@ -1,7 +1,9 @@
 package admin
 
 import (
+	"context"
 	"fmt"
+	"slices"
 	"testing"
 
 	"github.com/starling-mail/starling/internal/mailstore/sqlite"
@@ -69,6 +71,40 @@ func TestOffers(t *testing.T) {
 	} {
 		if mailbox.KindOf(err) != mailbox.NonExistent {
 			t.Errorf("the error for a wrong name is %v", err)
+		}
+	}
+}
+
+// disconnected records the users of Disconnect.
+type disconnected struct {
+	Connections
+	users []string
+}
+
+func (d *disconnected) Disconnect(_ context.Context, which Selection) (Ended, error) {
+	d.users = append(d.users, which.User)
+	return Ended{}, nil
+}
+
+// TestPublicAccountLosesItsSessions: a login source may have opened the account before.
+func TestPublicAccountLosesItsSessions(t *testing.T) {
+	share := func(owner string) write {
+		return writeOf("", ChangeRights{User: owner, Mailbox: mailbox.Inbox, Who: "anyone", Add: "lr"})
+	}
+	for _, first := range []write{writeOf("", CreateShared{Name: "Team"}), share("shared")} {
+		s := newService(t)
+		clients := new(disconnected)
+		s.Clients = clients
+		for _, w := range []write{
+			writeOf("", NewUser{Name: "shared"}), writeOf("", NewUser{Name: "ada"}),
+			first, writeOf("", CreateShared{Name: "Sales"}), share("shared"), share("ada"),
+		} {
+			if err := w.run(t.Context(), s); err != nil {
+				t.Fatal(err)
+			}
+		}
+		if !slices.Equal(clients.users, []string{"shared"}) {
+			t.Errorf("%T: disconnected %v", first.operation, clients.users)
 		}
 	}
 }

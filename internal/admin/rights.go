@@ -100,7 +100,7 @@ type ChangeRights struct {
 }
 
 func (o ChangeRights) do(ctx context.Context, s *Service) (None, error) {
-	return None{}, s.changeRights(ctx, o.User, o.RightsChange)
+	return None{}, s.mayMakePublic(ctx, o.User, func() error { return s.changeRights(ctx, o.User, o.RightsChange) })
 }
 
 func (s *Service) changeRights(ctx context.Context, user string, c RightsChange) error {
@@ -263,7 +263,11 @@ func (o CreateShared) do(ctx context.Context, s *Service) (None, error) {
 	if err != nil {
 		return None{}, err
 	}
-	created, err := s.Store.Create(ctx, u.Account, name, nil)
+	var created mailstore.Info
+	err = s.mayMakePublic(ctx, keeper, func() (err error) {
+		created, err = s.Store.Create(ctx, u.Account, name, nil)
+		return err
+	})
 	if err != nil {
 		return None{}, err
 	}
@@ -272,6 +276,21 @@ func (o CreateShared) do(ctx context.Context, s *Service) (None, error) {
 		return sharing.NewTable(mailbox.ACL{Grants: grants}).Grants(parent.ID), err
 	})
 	return None{}, err
+}
+
+// mayMakePublic calls change. If that makes a user's account public, it ends the user's connections, because
+// their logins would be refused now (sharing.IsPublic).
+func (s *Service) mayMakePublic(ctx context.Context, user string, change func() error) error {
+	name, _ := s.Names.Normalize(user) // change reports an invalid or unknown name
+	wasPublic, _ := sharing.IsPublic(ctx, s.Store, name)
+	if err := change(); err != nil || wasPublic || s.Clients == nil {
+		return err
+	}
+	isPublic, err := sharing.IsPublic(ctx, s.Store, name)
+	if isPublic {
+		_, err = s.Clients.Disconnect(ctx, Selection{User: name})
+	}
+	return err
 }
 
 // An Offer tells whether a user sees the mailboxes that an owner shares.

@@ -70,10 +70,10 @@ func TestRightsOfAllNames(t *testing.T) {
 		"remove alias": {func(s plansSite) { administer(s.testSite, admin.SetAliases{User: "bob"}) },
 			"bob:lrw bob:lrw robert:lrw stranger:lr", "robert stranger"},
 		"remove user": {func(s plansSite) { administer(s.testSite, admin.RemoveUser{User: "bob"}) },
-			"bob:lrw robert:lrw stranger:lr", "bob robert stranger"},
+			"stranger:lr", "stranger"},
 		"rename": {func(s plansSite) {
 			administer(s.testSite, admin.RenameUser{User: "bob", To: "lee"})
-		}, "lee:lrw lee:lrw robert:lrw stranger:lr", "stranger"},
+		}, "lee:lrw robert:lrw stranger:lr", "stranger"},
 		"rename domain": {func(s plansSite) {
 			administer(s.testSite, admin.RenameDomain{User: "@example.org", To: "@new"})
 			administer(s.testSite, admin.RenameUser{User: "ada@new", To: "ada"})

@@ -91,9 +91,8 @@ func (s *Server) secretProblems() (list []status.ReportedProblem) {
 				Subject: "secret of " + table,
 				Text:    fmt.Sprintf("The new secret of %s does not work on node %s.", table, s.displayName()),
 				Cause:   err.Error(),
-				Impact: "The node keeps the old secret, and tries the new one once more when the server first rejects that. " +
-					"If both fail, only a reload tries the new one again. A restart would use the new one.",
-				Remedy: "Change the secret at the server, or correct it in the configuration. Then reload.",
+				Impact:  "The node keeps the old secret, and tries the new one again when the old one fails. A restart would use the new one.",
+				Remedy:  "Change the secret at the server, or correct it in the configuration. Then reload.",
 			})
 		}
 	}

@@ -83,7 +83,7 @@ func (p *Proxy) account(ctx context.Context, l Login) (*Route, error) {
 	owner := p.ownerOf(r, l.Protocol)
 	to := cmp.Or(p.movedTo(c, owner), p.movedTo(c, r.PoolKey))
 	if to == nil {
-		err = cmp.Or(p.checkMove(c, owner), p.checkMove(c, r.PoolKey))
+		err = cmp.Or(p.CheckMove(u, owner), p.CheckMove(u, r.PoolKey))
 	}
 	if err != nil {
 		return nil, err

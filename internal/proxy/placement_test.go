@@ -281,3 +281,17 @@ func TestMoveToMissingUpstream(t *testing.T) {
 		}
 	}
 }
+
+func TestMoveToServerOfRenamedPool(t *testing.T) {
+	p := start(t, "servers = ['a', 'b']", nil)
+	for _, address := range []string{"a:993", "b:993"} {
+		_, err := p.director.(*director.Director).Decide(t.Context(), director.Moved+migrant, "former/"+address)
+		must(t, err)
+		s, err := p.StorageOf(t.Context(), migrant)
+		must(t, err)
+		s.Release()
+		if s.Address != address {
+			t.Errorf("moved to %s, but served on %s", address, s.Address)
+		}
+	}
+}

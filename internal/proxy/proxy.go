@@ -56,6 +56,7 @@ type Director interface {
 	AdmitRecipient(*director.Hold) error
 	AdmitMessage(*director.Hold) error
 	MovedTo(account string) (upstream string)
+	Decided(key string) string
 	PlacementOf(name string) placement.Record
 	PlacedUpstreams() map[string]int
 }
@@ -160,13 +161,14 @@ func (p *Proxy) movedTo(c *config.Config, account string) *config.Upstream {
 	return upstreamNamed(c, p.director.MovedTo(account))
 }
 
-// checkMove returns an error if an account was moved to a backend that is not configured. Any other one lacks its mail.
-func (p *Proxy) checkMove(c *config.Config, account string) error {
+// CheckMove returns an error if an account was moved to a backend that is not configured, because any other one lacks
+// its mail. A move to a server of the account's present backend u counts, since only that pool's name has changed.
+func (p *Proxy) CheckMove(u *config.Upstream, account string) error {
 	if p.director == nil {
 		return nil
 	}
-	name := p.director.MovedTo(account)
-	if name == "" || upstreamNamed(c, name) != nil {
+	name, address, _ := strings.Cut(p.director.Decided(director.Moved+account), "/")
+	if name == "" || upstreamNamed(p.o.Config(), name) != nil || u != nil && slices.Contains(u.ServerAddresses(), address) {
 		return nil
 	}
 	return unavailable(fmt.Errorf("%s was moved to %s, which the configuration lacks", account, name))

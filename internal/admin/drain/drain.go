@@ -55,11 +55,11 @@ type Drainer struct {
 	fail context.CancelCauseFunc
 
 	mu        sync.Mutex
-	listeners []Listener         // the latest that were served; closed ones still give their addresses
-	close     func()             // closes the listeners of mail clients; nil: they are closed
-	cancel    context.CancelFunc // ends the running Drain; nil: none is running
-	done      chan struct{}      // closed when the Drain has ended
-	ended     bool               // the server is stopping
+	listeners []Listener              // the latest that were served; closed ones still give their addresses
+	close     func()                  // closes the listeners of mail clients; nil: they are closed
+	cancel    context.CancelCauseFunc // ends the running Drain; nil: none is running
+	done      chan struct{}           // closed when the Drain has ended
+	ended     bool                    // the server is stopping
 }
 
 // New returns a Drainer. ServeListeners must precede the first drain.
@@ -142,7 +142,7 @@ func (d *Drainer) BeforeStop() {
 	how := d.DrainDefaults()
 	how.Delay = min(how.Delay, limit/2)
 	d.mu.Lock()
-	d.interrupt(ctx)
+	d.interrupt(ctx, nil)
 	if d.close == nil {
 		how.Delay = 0 // load balancers have had their time
 	}
@@ -227,13 +227,13 @@ func (d *Drainer) start(ctx context.Context) (_ context.Context, finish func(), 
 	case d.cancel != nil:
 		return nil, nil, &mailbox.Error{Kind: mailbox.InUse, Op: "drain", Text: "this node is already being drained"}
 	}
-	ctx, cancel := context.WithCancel(ctx)
+	ctx, cancel := context.WithCancelCause(ctx)
 	done := make(chan struct{})
 	d.cancel = cancel
 	d.done = done
 	d.draining.Store(true)
 	return ctx, func() {
-		cancel()
+		cancel(nil)
 		d.mu.Lock()
 		d.cancel = nil
 		d.mu.Unlock()
@@ -241,7 +241,13 @@ func (d *Drainer) start(ctx context.Context) (_ context.Context, finish func(), 
 	}, nil
 }
 
+// errAdmitted is the cause with which Admit ends a running drain.
+var errAdmitted = &mailbox.Error{Kind: mailbox.Unavailable, Op: "drain", Text: `interrupted: "imapd cluster drain --off" has admitted clients again`}
+
 func interrupted(ctx context.Context) error {
+	if errors.Is(context.Cause(ctx), errAdmitted) {
+		return errAdmitted
+	}
 	return &mailbox.Error{
 		Kind: mailbox.Unavailable,
 		Op:   "drain",
@@ -262,9 +268,9 @@ func (d *Drainer) refuse() {
 
 // interrupt ends the running Drain, and waits for that until ctx ends. The caller holds mu, which
 // is free meanwhile.
-func (d *Drainer) interrupt(ctx context.Context) {
+func (d *Drainer) interrupt(ctx context.Context, cause error) {
 	for d.cancel != nil && ctx.Err() == nil {
-		d.cancel()
+		d.cancel(cause)
 		done := d.done
 		d.mu.Unlock()
 		select {
@@ -280,7 +286,7 @@ func (d *Drainer) Admit(ctx context.Context) error {
 	const op = "admit clients"
 	d.mu.Lock()
 	defer d.mu.Unlock()
-	d.interrupt(ctx)
+	d.interrupt(ctx, errAdmitted)
 	if d.cancel != nil {
 		return &mailbox.Error{Kind: mailbox.Unavailable, Op: op, Err: context.Cause(ctx)}
 	}

@@ -85,13 +85,16 @@ func (s *Store) greet(ctx context.Context, c *pgx.Conn) error {
 		CASE current_setting('synchronous_commit') WHEN 'off' THEN 'on' ELSE current_setting('synchronous_commit') END,
 		false)`
 	var have, since int64
+	var schema string
 	if err := send(ctx, c, []stmt{
+		{SQL: storeSchema, Scan: records.Into(&schema)},
 		{SQL: `SELECT pg_advisory_lock_shared($1, 0)`, Args: []any{framesLock}},
 		{SQL: syncCommits},
 		{SQL: schemaQuery, Scan: records.Into(&have, &since)},
 	}); err != nil {
 		return err
 	}
+	s.primary.login.schema.CompareAndSwap(nil, &schema)
 	incarnation, err := s.admit(ctx, c)
 	if err != nil {
 		return err

@@ -21,6 +21,7 @@ import (
 type Login struct {
 	value   *secret.Value[credentials]
 	primary atomic.Pointer[primary] // nil until a store has looked for it
+	schema  atomic.Pointer[string]  // of the store; nil before its first connection
 }
 
 // credentials are a parsed URL, with the CAs that its files had at that time.
@@ -74,7 +75,7 @@ func (l *Login) trial(ctx context.Context) secret.Attempt[credentials] {
 		if p := l.primary.Load(); p != nil { // pgx gives up at the first host that has another password
 			p.direct(directed.ConnConfig)
 		}
-		err := directed.try(ctx, next.User != l.value.Current().User)
+		err := directed.try(ctx, next.User != l.value.Current().User, l.schema.Load())
 		return secret.JudgeConnection(ctx, err), err
 	}
 }
@@ -82,8 +83,8 @@ func (l *Login) trial(ctx context.Context) secret.Attempt[credentials] {
 var errNoRights = errors.New("may not maintain the tables of the store")
 
 // try connects. Only a new user's rights are checked, because PgBouncer may have no connection left
-// for a statement of the old user.
-func (c credentials) try(ctx context.Context, newUser bool) error {
+// for a statement of the old user. schema is that of the open store, or nil.
+func (c credentials) try(ctx context.Context, newUser bool, schema *string) error {
 	conn, err := pgx.ConnectConfig(ctx, c.ConnConfig)
 	if err != nil {
 		return err
@@ -93,13 +94,16 @@ func (c credentials) try(ctx context.Context, newUser bool) error {
 		return nil
 	}
 	// Privileges on the tables are not enough: only their owner can add partitions.
-	const query = `SELECT relowner::regrole::text, pg_has_role(relowner, 'USAGE') FROM pg_class WHERE oid = to_regclass('feed')`
-	var owner string
+	const query = `SELECT relowner::regrole::text, pg_has_role(relowner, 'USAGE'), relnamespace::regnamespace::text
+		FROM pg_class WHERE oid = to_regclass('feed')`
+	var owner, seen string
 	var isMember bool
-	err = conn.QueryRow(ctx, query, pgx.QueryExecModeSimpleProtocol).Scan(&owner, &isMember)
+	err = conn.QueryRow(ctx, query, pgx.QueryExecModeSimpleProtocol).Scan(&owner, &isMember, &seen)
 	switch {
 	case errors.Is(err, pgx.ErrNoRows):
-		return fmt.Errorf("the role %q %w: it does not see them", c.User, errNoRights)
+		return fmt.Errorf("the role %q %w: it does not see them; check its search_path and its rights on the schema", c.User, errNoRights)
+	case err == nil && schema != nil && seen != *schema:
+		return fmt.Errorf("the role %q %w: its search_path leads to another store, in the schema %s instead of %s", c.User, errNoRights, seen, *schema)
 	case err == nil && !isMember:
 		return fmt.Errorf("the role %q %w: run GRANT %s TO %s", c.User, errNoRights, owner, pgx.Identifier{c.User}.Sanitize())
 	}

@@ -49,9 +49,10 @@ func (s settings) apply(ctx context.Context, c *pgx.Conn) error {
 
 // checkPlace refuses a database or schema in which a start would create a store that cannot work.
 func checkPlace(ctx context.Context, c *pgx.Conn) error {
-	const query = `SELECT coalesce(quote_ident(current_schema()), ''), coalesce((` + storeSchema + `), '')`
-	var first, store string
-	if err := c.QueryRow(ctx, query).Scan(&first, &store); err != nil {
+	const query = `SELECT coalesce(quote_ident(current_schema()), ''), coalesce((` + storeSchema + `), ''),
+		coalesce((SELECT min(relnamespace::regnamespace::text) FROM pg_class WHERE relname = 'feed_parts' AND pg_has_role(relowner, 'USAGE')), '')`
+	var first, store, owned string // owned has a store of this role, perhaps outside of search_path
+	if err := c.QueryRow(ctx, query).Scan(&first, &store, &owned); err != nil {
 		return err
 	}
 	given := c.Config().RuntimeParams
@@ -61,6 +62,10 @@ func checkPlace(ctx context.Context, c *pgx.Conn) error {
 	case store == "" && encoding != "UTF8":
 		const format = "the database has the encoding %s, but the store needs UTF8: create it with ENCODING 'UTF8' TEMPLATE template0"
 		return refuse(mailbox.Cannot, "open store", fmt.Sprintf(format, encoding))
+	case store == "" && owned != "" && !namesSchema: // as after a change of the role, if the schema is named like the old one
+		const format = "a store is in the schema %s, which is not in this role's search_path: add search_path=%[1]s to the dsn, " +
+			"or name another schema there for a new store"
+		return refuse(mailbox.Cannot, "open store", fmt.Sprintf(format, owned))
 	case store != "" && store != first && namesSchema: // it is unclear which of the two the operator wants
 		const format = "the search_path in the dsn begins with %s, but a store is in its schema %s: name only the one that you want"
 		return refuse(mailbox.Cannot, "open store", fmt.Sprintf(format, first, store))

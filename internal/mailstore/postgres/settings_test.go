@@ -81,3 +81,26 @@ func TestEachHostKeepsItsCheck(t *testing.T) {
 		}
 	}
 }
+
+// TestNewRoleKeepsTheStore: by default, each role looks first into the schema with its name.
+func TestNewRoleKeepsTheStore(t *testing.T) {
+	site := startLoginSite(t)
+	site.run(`CREATE USER green PASSWORD 'other' IN ROLE blue`)
+	exec(t, site.URL("mail"), "CREATE SCHEMA blue AUTHORIZATION blue; CREATE SCHEMA green AUTHORIZATION green")
+	first, login := openWithLogin(t, site.url("blue", "first"))
+	url := site.url("green", "other")
+
+	s, err := Open(t.Context(), Options{URL: url, Blobs: first.o.Blobs, Connections: 2, MaintainEvery: time.Hour})
+	if err == nil {
+		s.Close()
+	}
+	if err == nil || !strings.Contains(err.Error(), "search_path=blue") {
+		t.Errorf("a start: %v", err)
+	}
+
+	openWithLogin(t, url+"&search_path=green")
+	outcome := login.Change(t.Context(), url)
+	if err := outcome(); err == nil || !strings.Contains(err.Error(), "another store") {
+		t.Errorf("a reload: %v", err)
+	}
+}

@@ -134,6 +134,10 @@ func (a *Audit) checkRecords(ctx context.Context) (findings []disagreement) {
 		if record.Place == "" || ctx.Err() != nil { // 0.7.0 has begun the migration, and the route counts
 			continue
 		}
+		isItsUpstream := func(u config.Upstream) bool { return u.Name == record.Place.Upstream() }
+		if record.Place != placement.Local && !slices.ContainsFunc(a.o.Config().Upstreams, isItsUpstream) {
+			continue // MissingUpstream has the remedy
+		}
 		decided := a.o.Director.LastDecided(record.User)
 		other, err := a.o.Proxy.Overruled(ctx, record, skip)
 		if failure, failed := errors.AsType[*proxy.LookupError](err); failed {

@@ -91,6 +91,13 @@ func (c *Coordinator) longPauses() []status.ReportedProblem {
 
 func (c *Coordinator) missingUpstreams() (list []status.ReportedProblem) {
 	for upstream, users := range c.o.Director.MovedToMissing() {
+		users = slices.DeleteFunc(users, func(user string) bool {
+			hasRecord := c.o.Director.PlacementOf(user).Place != "" // which overrides the move
+			return hasRecord || c.o.Proxy.CheckMove(c.o.Proxy.UpstreamOf(user), user) == nil
+		})
+		if len(users) == 0 {
+			continue
+		}
 		list = append(list, status.ReportedProblem{
 			Kind:    status.MigrationConflict,
 			Subject: "moves to " + upstream,

@@ -85,23 +85,22 @@ func (ds *Decisions) copy(from, to string) {
 	}
 }
 
-// moveOf returns the backend or the server to which an administrator has moved a user, or "". A server has the
-// present name of its pool.
-func (ds *Decisions) moveOf(user string) string {
+// moveFor returns the target to which an administrator has moved a user, or "". If that is a server of this
+// pool under an earlier name, it has the present one.
+func (ds *Decisions) moveFor(pool, user string) string {
 	ds.mu.Lock()
 	defer ds.mu.Unlock()
-	return ds.presentName(ds.m[Moved+user].Value)
-}
-
-// presentName returns the value of a move with the present name of the server's pool. ds.mu is held.
-func (ds *Decisions) presentName(target string) string {
-	if ids := ds.configuredIDs(target); len(ids) == 1 {
-		return ids[0]
+	target := ds.m[Moved+user].Value
+	_, address, _ := strings.Cut(target, "/")
+	if id := pool + "/" + address; slices.Contains(ds.configuredIDs(target), id) {
+		return id
 	}
 	return target
 }
 
-// movesToMissing returns the users who were moved to a backend that is not configured, by its name.
+// MovedToMissing returns the users who were moved to a backend that is not configured, by its name.
+func (d *Director) MovedToMissing() map[string][]string { return d.o.Decisions.movesToMissing() }
+
 func (ds *Decisions) movesToMissing() map[string][]string {
 	ds.mu.Lock()
 	defer ds.mu.Unlock()
@@ -111,25 +110,11 @@ func (ds *Decisions) movesToMissing() map[string][]string {
 		if !isMove || decision.Value == "" {
 			continue
 		}
-		upstream, _, _ := strings.Cut(ds.presentName(decision.Value), "/")
+		upstream, _, _ := strings.Cut(decision.Value, "/")
 		onlyInPool := strings.HasPrefix(user, upstream+"/")
 		if !ds.upstreams[upstream] && !onlyInPool {
 			users[upstream] = append(users[upstream], user)
 		}
 	}
 	return users
-}
-
-// MovedToMissing returns the users who were moved to a backend that is not configured, by its name. A record of a
-// migration overrides a move.
-func (d *Director) MovedToMissing() map[string][]string {
-	byUpstream := d.o.Decisions.movesToMissing()
-	for upstream, users := range byUpstream {
-		users = slices.DeleteFunc(users, func(user string) bool { return d.PlacementOf(user).Place != "" })
-		byUpstream[upstream] = users
-		if len(users) == 0 {
-			delete(byUpstream, upstream)
-		}
-	}
-	return byUpstream
 }

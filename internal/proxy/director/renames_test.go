@@ -85,12 +85,12 @@ func TestMovesAfterRename(t *testing.T) {
 		} {
 			mustDecide(t, ds, Moved+user, target)
 		}
-		if got := ds.moveOf("ada"); got != "new/a" {
+		if got := ds.moveFor("new", "ada"); got != "new/a" {
 			t.Errorf("a move to a server leads to %q", got)
 		}
 		missing := ds.movesToMissing()
 		slices.Sort(missing["old"])
-		if !maps.EqualFunc(missing, map[string][]string{"old": {"bob", "eve"}}, slices.Equal) {
+		if !maps.EqualFunc(missing, map[string][]string{"old": {"ada", "bob", "eve"}}, slices.Equal) {
 			t.Errorf("moves to missing backends: %v", missing)
 		}
 	})
