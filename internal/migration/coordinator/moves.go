@@ -125,7 +125,8 @@ func describeLoss(record placement.Record, present, place placement.Place) strin
 	case record.Migration.State == "":
 		return fmt.Sprintf("%s is at %s: the move would hide all mail there that %s lacks", record.User, present, place)
 	case record.Migration.Unfinished():
-		return fmt.Sprintf("the migration of %s is unfinished: the move would hide all mail at %s that %s lacks", record.User, present, place)
+		return fmt.Sprintf("the migration of %s is unfinished: the move would hide all mail at %s that %s lacks; "+
+			"make sure that no copier still runs", record.User, present, place)
 	}
 	return fmt.Sprintf("%s was migrated to %s: the move would hide all mail there that %s lacks, such as the mail since the migration",
 		record.User, present, place)
