@@ -75,9 +75,12 @@ func TestOffers(t *testing.T) {
 	}
 }
 
+// otherMethods lets a struct embed Connections, which has a method of its own name.
+type otherMethods = Connections
+
 // disconnected records the users of Disconnect.
 type disconnected struct {
-	Connections
+	otherMethods
 	users []string
 }
 
