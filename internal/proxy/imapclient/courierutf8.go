@@ -23,6 +23,7 @@ func (c *Conn) EnableForNames() []Command {
 		return nil
 	}
 	c.encodesHeaders = true
+	c.r.breaksInQuotes = true
 	return []Command{&Enable{Caps: []imap.Cap{imap.CapUTF8Accept}}}
 }
 

@@ -2,6 +2,7 @@ package imapclient_test
 
 import (
 	"slices"
+	"strings"
 	"testing"
 
 	"github.com/starling-mail/starling/internal/format/imapwire"
@@ -43,6 +44,18 @@ func TestCourierNames(t *testing.T) {
 	}
 	c := dialCourier(t, step{`GETACL "a&b"`, "$ OK\n"})
 	do(t, c, &imapclient.Raw{Command: "GETACL", Arguments: []imapwire.Value{{Form: imapwire.Name, Text: "a&b"}}})
+}
+
+// A stored name is no argument of the LIST that shows it.
+func TestCourierNamesWithLineBreaks(t *testing.T) {
+	for _, line := range []string{"* 1 EXPUNGE", "* OK [ALERT] boo", "+ go", `* LIST () \".\" other`} {
+		c := dialCourier(t, step{`LIST "" *`, "* LIST () \".\" \"INBOX.a\n" + line + "\nx\"\n* LIST () \".\" \"INBOX.b\"\n$ OK\n"})
+		var list imapclient.List
+		do(t, c, &list)
+		if len(list.Entries) != 2 || !strings.HasSuffix(list.Entries[0].Name, "x") || list.Unreadable > 0 {
+			t.Errorf("%s: got %+v", line, list)
+		}
+	}
 }
 
 func TestCourierEnvelopesStay7Bit(t *testing.T) {

@@ -178,7 +178,7 @@ func (r *reader) appendString(dst []byte) []byte {
 					c = r.next()
 				}
 			}
-			if c == '\r' || c == '\n' || c == 0 {
+			if isLineEnd(c) && !r.breaksInQuotes || c == 0 {
 				r.syntax("unterminated string")
 				return dst
 			}

@@ -160,6 +160,10 @@ func appendName(dst []byte, name string, appendPlain func([]byte, string) []byte
 func (r *reader) nameAndRest(restAt func(line []byte) int) (name, rest []byte) {
 	inLine := func(c byte) bool { return !isLineEnd(c) }
 	r.spaces()
+	if r.breaksInQuotes && r.peek() == '"' {
+		name = r.appendString(nil)
+		return name, bytes.TrimSpace(r.take(nil, inLine))
+	}
 	line := bytes.TrimRight(r.take(nil, inLine), " ")
 	if len(line) == 0 {
 		r.syntax("expected a name")

@@ -45,6 +45,9 @@ type reader struct {
 	// lost is set if an invalid response must end the connection, because its end is unclear, or
 	// because numbers or results would be wrong without it.
 	lost bool
+	// breaksInQuotes means that the server escapes all quotes, but leaves line breaks in quoted strings. Courier lists
+	// such names with UTF8=ACCEPT. The further lines of a name are no responses.
+	breaksInQuotes bool
 
 	buf      []byte // from the pool, or nil
 	from     *[bufferSize]byte
