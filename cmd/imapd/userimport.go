@@ -16,6 +16,7 @@ import (
 	"github.com/starling-mail/starling/internal/admin/userlist"
 	"github.com/starling-mail/starling/internal/auth"
 	"github.com/starling-mail/starling/internal/base/display"
+	"github.com/starling-mail/starling/mailbox"
 )
 
 // userBatch is the number of users written in one transaction. All other changes to the store must
@@ -91,7 +92,8 @@ func (a *app) importUserList(list *userlist.List, f userImport) error {
 		fmt.Fprintf(a.stderr, "imapd: ignored columns and fields, which Starling does not use: %s\n", ignored)
 	}
 	existing := auth.Existing(f.existing)
-	actions, err := a.checkUsers(list, existing)
+	accounts := map[string]string{}
+	actions, err := a.checkUsers(list, existing, accounts)
 	if err != nil {
 		return err
 	}
@@ -103,11 +105,18 @@ func (a *app) importUserList(list *userlist.List, f userImport) error {
 	defer show.finish()
 	done := 0
 	for batch := range batches(list.Users) {
-		listings, err := a.do(admin.ImportUsers{Users: batch, Existing: existing, Typed: list.Typed})
+		o := admin.ImportUsers{Users: batch, Existing: existing, Typed: list.Typed, Accounts: map[string]string{}}
+		for _, u := range batch {
+			o.Accounts[u.Name] = accounts[u.Name]
+		}
+		listings, err := a.do(o)
 		for _, l := range listings {
 			if l.Fault != "" { // another administrator has changed the users since checkUsers
 				err = errors.New(l.Fault)
 			}
+		}
+		if mailbox.KindOf(err) == mailbox.NonExistent { // a repetition would change the name's next owner
+			return fmt.Errorf("%w\nImported so far: %s. Take that user out of the list, and run the command again", err, display.Count(done, "user"))
 		}
 		if err != nil {
 			next := auth.SkipExisting
@@ -151,7 +160,8 @@ func batches(list []userlist.Entry) iter.Seq[[]auth.ListedUser] {
 
 // checkUsers checks all users against the store and against each other. It returns how often each
 // action would occur, and prints what else would follow.
-func (a *app) checkUsers(list *userlist.List, existing auth.Existing) (map[auth.Action]int, error) {
+// It fills accounts for admin.ImportUsers.Accounts.
+func (a *app) checkUsers(list *userlist.List, existing auth.Existing, accounts map[string]string) (map[auth.Action]int, error) {
 	const most = 20
 	actions, lineOf := map[auth.Action]int{}, map[string]int{}
 	var faults []error // the first ones
@@ -167,6 +177,7 @@ func (a *app) checkUsers(list *userlist.List, existing auth.Existing) (map[auth.
 		}
 		for _, l := range listings {
 			line := list.Users[i].Line
+			accounts[list.Users[i].Name] = l.Account
 			i++
 			for _, name := range l.Names {
 				if first, ok := lineOf[name]; ok && l.Fault == "" {
@@ -183,7 +194,7 @@ func (a *app) checkUsers(list *userlist.List, existing auth.Existing) (map[auth.
 			}
 			actions[l.Action]++
 			if len(l.Revoked) > 0 || l.StaysLocked {
-				notable = append(notable, l)
+				notable = append(notable, l.Listing)
 			}
 			if l.Source != "" {
 				overridden[l.Source]++

@@ -405,3 +405,28 @@ func TestSearchGetsTheStoreItself(t *testing.T) {
 		t.Error(err)
 	}
 }
+
+// TestImportKeepsToCheckedAccounts: the name gets a new owner between the dry run and the import.
+func TestImportKeepsToCheckedAccounts(t *testing.T) {
+	const renamed = "smith@old.example"
+	for isRenamed, free := range map[bool]write{
+		false: writeOf("", RemoveUser{User: subject}),
+		true:  writeOf("", RenameUser{User: subject, To: renamed}),
+	} {
+		s := newAccountSite(t)
+		o := ImportUsers{Users: []auth.ListedUser{{Name: subject, Admin: new(true)}}, Existing: auth.UpdateExisting, Dry: true}
+		checked, err := s.Do(t.Context(), o)
+		s.must(err)
+		s.must(free.run(t.Context(), s.direct))
+		s.addUser(s.direct, subject)
+
+		o.Dry = false
+		o.Accounts = map[string]string{subject: checked[0].Account}
+		_, err = s.Do(t.Context(), o)
+		next, _ := s.Store.User(t.Context(), subject)
+		former, _ := s.Store.User(t.Context(), renamed)
+		if next.Admin || former.Admin != isRenamed || (err == nil) != isRenamed {
+			t.Errorf("renamed %t: next owner %+v, former one %+v, %v", isRenamed, next, former, err)
+		}
+	}
+}

@@ -47,7 +47,7 @@ func collectServers(e emitter, list []mailstore.UpstreamServer) {
 		of := []string{"upstream", s.Upstream, "server", s.Name}
 		e.boolean("server_up",
 			`0 if "imapd status" finds this backend, or one of its services, unreachable or failing; otherwise 1. `+
-				"A backend that is drained or marked down is judged in the same way.",
+				"A backend that is drained or marked down is judged in the same way. Outside of pools, its LMTP port may not count.",
 			!s.Down, of...)
 		e.boolean("server_full", "1 if the backend serves its sessions, but accepts no new ones.", s.Full, of...)
 		e.gauge("server_users", "Users whom this node has connected to the backend.", float64(s.Users), of...)

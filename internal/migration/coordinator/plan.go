@@ -151,6 +151,9 @@ func (c *Coordinator) findFormerSource(ctx context.Context, run *migrationRun, p
 	if former.Address == "" {
 		err = c.o.Proxy.HoldServer(ctx, former)
 	}
+	if errors.Is(err, director.ErrNoServer) { // nobody can log in to a retired pool, so the command may ask the earlier server
+		return
+	}
 	if err != nil {
 		p.Refusal = "the user is migrated, but the source cannot be checked for late mail: " + err.Error()
 		return
