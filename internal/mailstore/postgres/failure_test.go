@@ -329,6 +329,7 @@ func TestRoundTrips(t *testing.T) {
 		t.Fatal(err)
 	}
 	var p mailstore.Page
+	keywords := 0
 	ops := []struct {
 		name string
 		want int64
@@ -368,7 +369,8 @@ func TestRoundTrips(t *testing.T) {
 			return err
 		}},
 		{"store a new keyword", 3, func() error { // it is charged to the account
-			_, err := s.UpdateFlags(t.Context(), inbox, imap.UIDSet{{Start: 1, Stop: 9}}, mailstore.FlagUpdate{Op: imap.StoreFlagsAdd, Flags: mailbox.NewFlags(imap.Flag(fmt.Sprint("k", last)))})
+			keywords++
+			_, err := s.UpdateFlags(t.Context(), inbox, imap.UIDSet{{Start: 1, Stop: 9}}, mailstore.FlagUpdate{Op: imap.StoreFlagsAdd, Flags: mailbox.NewFlags(imap.Flag(fmt.Sprint("k", keywords)))})
 			return err
 		}},
 		{"feed", 1, func() error { _, err := s.FeedEnd(t.Context()); return err }},
