@@ -75,12 +75,12 @@ func TestOffers(t *testing.T) {
 	}
 }
 
-// otherMethods lets a struct embed Connections, which has a method of its own name.
-type otherMethods = Connections
+// otherConnections lets a struct embed Connections, which has a method of its own name.
+type otherConnections = Connections
 
 // disconnected records the users of Disconnect.
 type disconnected struct {
-	otherMethods
+	otherConnections
 	users []string
 }
 

@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"slices"
+	"time"
 
 	"github.com/starling-mail/starling/internal/auth"
 	"github.com/starling-mail/starling/mailbox"
@@ -15,7 +16,8 @@ var errConflict = &mailbox.Error{Kind: mailbox.InUse, Op: "change user", Text: "
 // repeatOnConflict calls attempt again, a few times, while it returns errConflict.
 func repeatOnConflict(attempt func() error) (err error) {
 	const attempts = 10
-	for range attempts {
+	for i := range attempts {
+		time.Sleep(time.Duration(i*i) * time.Millisecond) // on shards, the other request takes several commits
 		err = attempt()
 		if !errors.Is(err, errConflict) {
 			break
