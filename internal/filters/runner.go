@@ -123,7 +123,7 @@ func run(c compiled, m sieve.Mail) (Plan, error) {
 	return plan, nil
 }
 
-func keepOnly() Plan { return Plan{Result: sieve.Result{Copies: []sieve.Copy{{}}}} }
+func keepOnly() Plan { return Plan{Copies: []sieve.Copy{{}}} }
 
 func isKeep(c sieve.Copy) bool { return c.Mailbox == "" && c.Use == "" }
 
