@@ -135,7 +135,7 @@ async function hang(page) {
     await fits(page, 'missing-node');
     assert.equal(await page.locator('#stale').innerText(), '');
     await page.goto('/user?name=dan@example.org');
-    await sees(page, /No answer from n3, so this page cannot tell/);
+    await sees(page, /No answer from n3, so their connections are not shown/);
     await page.goto('/events');
     await sees(page, /No answer from n3/);
   } finally {
