@@ -17,7 +17,7 @@ func read(t *testing.T, file string) string {
 }
 
 func TestEachKindHasAClass(t *testing.T) {
-	declared := regexp.MustCompile(`Kind = "(\w+)"`).FindAllStringSubmatch(read(t, "kinds.go")+read(t, "problems.go"), -1)
+	declared := regexp.MustCompile(`Kind = "(\w+)"`).FindAllStringSubmatch(read(t, "kinds.go")+read(t, "reported.go"), -1)
 	if len(declared) != len(classes) {
 		t.Errorf("%d kinds, but %d classes", len(declared), len(classes))
 	}
