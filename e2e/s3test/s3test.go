@@ -1,5 +1,5 @@
 // Package s3test runs a temporary S3 server on a loopback port, for tests and demonstrations. The
-// server is Versity's gateway, which stores objects as files.
+// server is MinIO, with one directory.
 package s3test
 
 import (
@@ -16,11 +16,11 @@ import (
 	"github.com/starling-mail/starling/e2e/testhost"
 )
 
-// installed is the path to which scripts/install-test-packages installs the gateway.
-const installed = "/opt/starling-tests/bin/versitygw"
+// installed is the path to which scripts/install-conda-packages installs MinIO.
+const installed = "/opt/starling-tests/conda/bin/minio"
 
-// ErrMissing means that the gateway is not installed.
-var ErrMissing = errors.New("the S3 server versitygw is not installed: run scripts/install-test-packages")
+// ErrMissing means that MinIO is not installed.
+var ErrMissing = errors.New("the S3 server MinIO is not installed: run scripts/install-conda-packages")
 
 // startTime is the time limit for the server's start.
 const startTime = 30 * time.Second
@@ -38,7 +38,7 @@ type Server struct {
 }
 
 func find() (string, error) {
-	if p, err := exec.LookPath("versitygw"); err == nil {
+	if p, err := exec.LookPath("minio"); err == nil {
 		return p, nil
 	}
 	if _, err := os.Stat(installed); err != nil {
@@ -65,7 +65,7 @@ func Start() (_ *Server, err error) {
 			err = errors.Join(err, s.Close())
 		}
 	}()
-	if err := os.Mkdir(filepath.Join(s.dir, s.Bucket), 0o700); err != nil {
+	if err := os.MkdirAll(filepath.Join(s.dir, "data", s.Bucket), 0o700); err != nil {
 		return nil, err
 	}
 	if s.Endpoint, err = testhost.FreeAddr(); err != nil {
@@ -77,8 +77,14 @@ func Start() (_ *Server, err error) {
 
 // Run starts the server again after Stop, and waits until it answers.
 func (s *Server) Run() error {
-	cmd := exec.Command(s.bin, "--port", s.Endpoint, "--quiet", "posix", s.dir)
-	cmd.Env = append(os.Environ(), "ROOT_ACCESS_KEY="+s.AccessKey, "ROOT_SECRET_KEY="+s.SecretKey)
+	cmd := exec.Command(s.bin, "server", "--quiet", "--address", s.Endpoint, filepath.Join(s.dir, "data"))
+	cmd.Env = append(os.Environ(),
+		"HOME="+s.dir, // for its certificates
+		"MINIO_ROOT_USER="+s.AccessKey,
+		"MINIO_ROOT_PASSWORD="+s.SecretKey,
+		"MINIO_BROWSER=off",
+		"MINIO_UPDATE=off", // otherwise it asks the Internet
+	)
 	cmd.SysProcAttr = procAttr()
 	if err := cmd.Start(); err != nil {
 		return err
@@ -92,20 +98,24 @@ func (s *Server) Run() error {
 	return s.ready()
 }
 
-// ready waits until the server answers any request.
+// ready waits until the server can store objects.
 func (s *Server) ready() error {
 	client := &http.Client{Timeout: time.Second, Transport: &http.Transport{DisableKeepAlives: true}}
 	deadline := time.After(startTime)
 	for {
-		resp, err := client.Get("http://" + s.Endpoint + "/")
+		resp, err := client.Get("http://" + s.Endpoint + "/minio/health/cluster")
 		if err == nil {
-			return resp.Body.Close()
+			resp.Body.Close()
+			if resp.StatusCode == http.StatusOK {
+				return nil
+			}
+			err = errors.New(resp.Status)
 		}
 		select {
 		case <-s.exited:
-			return errors.New("versitygw ended before it answered")
+			return errors.New("minio ended before it answered")
 		case <-deadline:
-			return fmt.Errorf("versitygw did not start: %w", err)
+			return fmt.Errorf("minio did not start: %w", err)
 		case <-time.After(20 * time.Millisecond):
 		}
 	}

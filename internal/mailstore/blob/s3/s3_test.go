@@ -40,7 +40,7 @@ func TestMain(m *testing.M) {
 	os.Exit(code)
 }
 
-// start starts a server. If the S3 gateway versitygw is not installed, start skips the test. With
+// start starts a server. If MinIO is not installed, start skips the test. With
 // STARLING_E2E, the test fails instead.
 func start(t testing.TB) *s3test.Server {
 	t.Helper()
