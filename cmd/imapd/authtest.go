@@ -17,6 +17,7 @@ import (
 	"github.com/starling-mail/starling/internal/auth/source"
 	"github.com/starling-mail/starling/internal/base/display"
 	"github.com/starling-mail/starling/internal/config"
+	"github.com/starling-mail/starling/internal/mailstore/sharing"
 	"github.com/starling-mail/starling/internal/node"
 	"github.com/starling-mail/starling/mailbox"
 )
@@ -150,6 +151,10 @@ func (a *app) testLogin(ctx context.Context, user, password string, remote netip
 		if err := r.askSources(ctx, c, names, accountsHere{app: a}, login); err != nil {
 			return nil, err
 		}
+		if r.OK && a.isPublic(r.Name) {
+			r.OK = false
+			r.add("store", 0, publicHere)
+		}
 	}
 	r.OK = r.OK && len(r.Lockouts) == 0
 	if known != nil && known.Disabled {
@@ -220,7 +225,17 @@ func (accountsHere) Add(context.Context, auth.NewUser) (mailbox.User, error) {
 const (
 	disabledHere = `the account is disabled here: "imapd user enable" enables it`
 	lockedHere   = `the account is locked here: "imapd user enable" lifts the lock`
+	publicHere   = `the account has the public mailboxes, so only a password of "imapd user passwd" opens it`
 )
+
+// isPublic reports whether no source may open the account with this name.
+func (a *app) isPublic(name string) bool {
+	if name != sharing.Keeper(name) { // spares the sources a question
+		return false
+	}
+	state, _ := a.do(admin.GetPasswordState{User: name}) // the user may have no account yet
+	return state.Public
+}
 
 // storedUser returns the user with this name or alias in the store, or nil.
 func (a *app) storedUser(name string) (*admin.User, error) {

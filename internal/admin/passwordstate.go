@@ -5,6 +5,7 @@ import (
 	"fmt"
 
 	"github.com/starling-mail/starling/internal/auth"
+	"github.com/starling-mail/starling/internal/mailstore/sharing"
 	"github.com/starling-mail/starling/mailbox"
 )
 
@@ -32,6 +33,7 @@ type PasswordState struct {
 	Stored   bool   `json:"stored,omitempty"` // the store has a password, so no source is asked
 	Locked   bool   `json:"locked,omitempty"`
 	Disabled bool   `json:"disabled,omitempty"`
+	Public   bool   `json:"public,omitempty"` // the account has public mailboxes and no password, so no source opens it
 	// SourcePassword is not Confirmed if the source has failed.
 	auth.SourcePassword
 }
@@ -41,13 +43,13 @@ func (o GetPasswordState) do(ctx context.Context, s *Service) (PasswordState, er
 	if err != nil {
 		return PasswordState{}, err
 	}
-	return PasswordState{
-		User:           u.Name,
-		Stored:         u.HasPassword(),
-		Locked:         u.Locked(),
-		Disabled:       u.Disabled,
-		SourcePassword: s.sourcePassword(ctx, u.Name),
-	}, nil
+	state := PasswordState{User: u.Name, Stored: u.HasPassword(), Locked: u.Locked(), Disabled: u.Disabled}
+	state.Public, err = sharing.IsPublic(ctx, s.Store, u.Name)
+	if err != nil || state.Public {
+		return state, err
+	}
+	state.SourcePassword = s.sourcePassword(ctx, u.Name)
+	return state, nil
 }
 
 func (s *Service) sourcePassword(ctx context.Context, name string) auth.SourcePassword {
@@ -127,6 +129,10 @@ func (s *Service) checkNewPassword(ctx context.Context, name string, overrideSou
 	}
 	u, err := s.userByName(ctx, name)
 	if err != nil || u.HasPassword() {
+		return err
+	}
+	isPublic, err := sharing.IsPublic(ctx, s.Store, u.Name)
+	if err != nil || isPublic {
 		return err
 	}
 	p, err := s.Sources.PasswordOf(ctx, u.Name, true)

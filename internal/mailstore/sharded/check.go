@@ -3,7 +3,6 @@ package sharded
 import (
 	"context"
 	"fmt"
-	"slices"
 	"strings"
 
 	"github.com/starling-mail/starling/internal/mailstore"
@@ -24,15 +23,16 @@ func (s *Store) Check(ctx context.Context, o mailstore.CheckOptions, report func
 			return err
 		}
 	}
-	return s.checkDirectory(ctx, func(format string, args ...any) {
-		report(mailstore.Finding{What: "directory: " + fmt.Sprintf(format, args...)})
-	})
+	return s.checkDirectory(ctx, o.Repair, report)
 }
 
 // checkDirectory compares the directory with the users of all shards. It may also report accounts
 // that are added, removed or moved during the check. Only errors that a second check reports again
 // are real.
-func (s *Store) checkDirectory(ctx context.Context, found func(format string, args ...any)) error {
+func (s *Store) checkDirectory(ctx context.Context, repair bool, report func(mailstore.Finding)) error {
+	found := func(format string, args ...any) {
+		report(mailstore.Finding{What: "directory: " + fmt.Sprintf(format, args...)})
+	}
 	entries, err := s.directory().Entries(ctx)
 	if err != nil {
 		return err
@@ -66,12 +66,11 @@ func (s *Store) checkDirectory(ctx context.Context, found func(format string, ar
 			found("account %s (%s) should be on shard %s, but is on no shard", e.Account, e.UserName, e.Shard)
 		case u.shard != e.Shard:
 			found("account %s (%s) is on shard %s, not on %s", e.Account, e.UserName, u.shard, e.Shard)
-		default:
-			names := slices.Sorted(slices.Values(append(slices.Clone(u.Aliases), u.Name)))
-			if !slices.Equal(e.Names, names) || e.UserName != u.Name {
-				found("the user %s has the names %s, but on shard %s the names %s",
-					e.UserName, strings.Join(e.Names, " "), e.Shard, strings.Join(names, " "))
-			}
+		case !hasNamesOf(e, u.User):
+			repaired := repair && s.settleNames(ctx, u.Account, u.Name) == nil
+			what := fmt.Sprintf("directory: the user %s has the names %s, but on shard %s the names %s",
+				e.UserName, strings.Join(e.Names, " "), e.Shard, strings.Join(sortedNames(u.User), " "))
+			report(mailstore.Finding{What: what, Repaired: repaired})
 		}
 	}
 	for _, u := range users {

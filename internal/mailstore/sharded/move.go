@@ -65,8 +65,9 @@ func (s *Store) MoveAccount(
 func worthRetrying(err error) bool {
 	switch mailbox.KindOf(err) {
 	case mailbox.Unavailable, // a database is busy, or another process was faster
-		mailbox.Expunged, // a message was expunged during the copy
-		mailbox.Corrupt:  // a mailbox must be copied again
+		mailbox.Expunged,      // a message was expunged during the copy
+		mailbox.AlreadyExists, // the user was renamed during the copy, and the old name has a new owner
+		mailbox.Corrupt:       // a mailbox must be copied again
 		return true
 	}
 	return false

@@ -3,6 +3,8 @@ package sharded
 import (
 	"testing"
 
+	"github.com/starling-mail/starling/internal/mailstore"
+	"github.com/starling-mail/starling/internal/mailstore/postgres"
 	"github.com/starling-mail/starling/mailbox"
 )
 
@@ -42,6 +44,84 @@ func TestUnfinishedRename(t *testing.T) {
 		if _, err := s.AddUser(ctx, mailbox.User{Name: name}, nil); err != nil {
 			t.Errorf("the old name is not free: %v", err)
 		}
+	}
+	if f := check(t, s); len(f) > 0 {
+		t.Errorf("check: %q", f)
+	}
+}
+
+// TestFinishRenames interrupts each kind of change after the shard's commit. The former names must become free.
+func TestFinishRenames(t *testing.T) {
+	for way, finish := range map[string]func(*testing.T, *Store) error{
+		"repetition": func(t *testing.T, s *Store) error { return s.FinishRenames(t.Context()) },
+		"repair": func(t *testing.T, s *Store) error {
+			return s.Check(t.Context(), mailstore.CheckOptions{Repair: true}, func(f mailstore.Finding) {
+				if !f.Repaired {
+					t.Errorf("not repaired: %s", f.What)
+				}
+			})
+		},
+	} {
+		t.Run(way, func(t *testing.T) {
+			s := open(t, Options{Shards: shards(t, 2)})
+			ctx := t.Context()
+			must := func(err error) {
+				t.Helper()
+				if err != nil {
+					t.Fatal(err)
+				}
+			}
+			for name, change := range map[string]mailbox.UserChange{
+				"ada": {Name: new("ada2")},
+				"bob": {Aliases: &[]string{"bob2"}},
+			} {
+				u, err := s.AddUser(ctx, mailbox.User{Name: name, Aliases: []string{name + "-alias"}}, nil)
+				must(err)
+				must(s.directory().Claim(ctx, u.Account, []string{name + "2"}))
+				must(s.on(ctx, "test", u.Account, func(store *postgres.Store) error { return store.UpdateUser(ctx, name, change) }))
+			}
+			if f := check(t, s); len(f) != 2 {
+				t.Errorf("check before: %q", f)
+			}
+
+			must(finish(t, s))
+			for _, name := range []string{"ada", "bob-alias"} {
+				_, err := s.AddUser(ctx, mailbox.User{Name: name}, nil)
+				must(err)
+			}
+			for _, name := range []string{"ada2", "ada-alias", "bob", "bob2"} {
+				_, err := s.AddUser(ctx, mailbox.User{Name: name}, nil)
+				wantKind(t, "adding "+name, err, mailbox.AlreadyExists)
+			}
+			if f := check(t, s); len(f) > 0 {
+				t.Errorf("check: %q", f)
+			}
+		})
+	}
+}
+
+// TestMoveFollowsRename gives the old name to a user of the new shard during the copy.
+func TestMoveFollowsRename(t *testing.T) {
+	s := open(t, Options{Shards: shards(t, 2)})
+	account := furnish(t, s, "ada")
+	oldName := take(t, s, "ada").user.Name
+	s.interrupt = func(step string) error {
+		if step != "copying" {
+			return nil
+		}
+		s.interrupt = nil
+		if err := s.UpdateUser(t.Context(), oldName, mailbox.UserChange{Name: new("smith")}); err != nil {
+			return err
+		}
+		s.shards[0].Closed = true
+		s.shards[1].Closed = false
+		_, err := s.AddUser(t.Context(), mailbox.User{Name: oldName}, nil)
+		return err
+	}
+	moved(t, s, account, "b")
+	u, err := s.User(t.Context(), "smith")
+	if err != nil || u.Account != account {
+		t.Errorf("the renamed user: %+v, %v", u, err)
 	}
 	if f := check(t, s); len(f) > 0 {
 		t.Errorf("check: %q", f)
