@@ -22,7 +22,9 @@ var removedKeys = map[string]any{
 // isRemoved reports whether a key no longer exists. It records a fault if the value had an effect.
 func (d *decoder) isRemoved(key string, value any) bool {
 	former, removed := removedKeys[key]
-	if removed && !reflect.DeepEqual(value, former) {
+	list, isList := value.([]any)
+	isEmpty := isList && len(list) == 0
+	if removed && !isEmpty && !reflect.DeepEqual(value, former) {
 		d.fault(key, "%s", replacedByStore)
 	}
 	return removed

@@ -14,6 +14,7 @@ func TestRemovedKeys(t *testing.T) {
 		"proxy.send_proxy = ['managesieve']":    true,
 		"imap.filter_admins = ['filter']":       true,
 		"imap.filter_admins = ['sieve']":        false,
+		"imap.filter_admins = []":               false,
 		"proxy = {pop3 = '', managesieve = ''}": false,
 		"proxy.send_proxy = ['submission']":     false,
 	} {

@@ -14,6 +14,10 @@ type compiled struct {
 	err    error
 }
 
+// maxIncludingMemory is the size of compiled scripts, in bytes, after which no further one is included. A short
+// script can compile to 20 MB, so the whole program still fits into cacheSize.
+const maxIncludingMemory = 12 << 20
+
 // compileActive returns the active script, followed by all scripts that it includes, directly or not.
 func (s Scripts) compileActive() []compiled {
 	if !s.has(s.Active) {
@@ -21,13 +25,19 @@ func (s Scripts) compileActive() []compiled {
 	}
 	list := []compiled{{name: s.Active}}
 	isListed := map[string]bool{s.Active: true}
+	memory := 0
 	for i := 0; i < len(list); i++ {
+		if memory > maxIncludingMemory {
+			list[i].err = &sieve.Error{Line: 1, Text: "the included scripts need too much memory together"}
+			continue
+		}
 		script, err := sieve.Compile(s.Texts[list[i].name])
 		if err != nil {
 			list[i].err = err
 			continue
 		}
 		list[i].script = script
+		memory += script.Memory()
 		for _, include := range script.Describe().Includes {
 			if !include.Global && s.has(include.Name) && !isListed[include.Name] {
 				isListed[include.Name] = true

@@ -180,6 +180,23 @@ func TestCacheIsBounded(t *testing.T) {
 	}
 }
 
+// TestIncludedScriptsAreBounded: short scripts with large regular expressions must not fill a node's memory.
+func TestIncludedScriptsAreBounded(t *testing.T) {
+	large := `require "regex";` + strings.Repeat(`if header :regex "a" "(abcdefghijklmnopqrstuvwxyzabcdefghijklmn){1000}" {}`, 4)
+	for text, wantAll := range map[string]bool{large: false, forward: true} {
+		scripts := Scripts{Active: "main", Texts: map[string]string{"main": `require "include";`}}
+		for i := range 40 {
+			name := fmt.Sprint("part", i)
+			scripts.Texts[name] = text
+			scripts.Texts["main"] += fmt.Sprintf("include %q;", name)
+		}
+		p := newProgram(scripts)
+		if p.memory() > cacheSize || p.scripts["part0"].err != nil || (p.scripts["part39"].err == nil) != wantAll {
+			t.Errorf("%.30q: %d bytes, errors %v and %v", text, p.memory(), p.scripts["part0"].err, p.scripts["part39"].err)
+		}
+	}
+}
+
 func TestErrorsOfTheStoreAreNoFaults(t *testing.T) {
 	for _, failing := range []string{"Annotations", "EntryValue"} {
 		f := newFixture(t)
