@@ -40,6 +40,36 @@ func always(*conn) bool             { return true }
 func (c *conn) ownsSelected() bool  { return !c.guest() }
 func (c *conn) onlyExamining() bool { return c.session.readOnly }
 
+// appendsAsOwner reports whether mailstore.OwnerLogin covers all that an APPEND on a shared store would confirm.
+func appendsAsOwner(c *conn) bool {
+	if !c.srv.opts.SharedStore || !c.localUser() || !c.named.ID.IsZero() || c.guest() {
+		return false
+	}
+	u := &c.user
+	return u.Agent == nil && u.appPassword == nil && !u.Admin && len(u.aliases.usedForLogin()) == 0
+}
+
+// appendConfirmed stores the messages of an APPEND. If the table of commands has trusted it, the store confirms the
+// login within its transaction, which saves a query. catenated means that the command may have read other mail.
+func appendConfirmed(c *conn, box mailbox.ID, list []mailstore.Incoming, catenated bool) (mailstore.Appended, error) {
+	writer := c.account.mailboxes.writer(c)
+	if !appendsAsOwner(c) {
+		return writer.Append(c.ctx(), box, list)
+	}
+	if !catenated {
+		list[0].IfOwner = &mailstore.OwnerLogin{Name: c.user.Name, Password: *c.stored.hash.Load()}
+		done, err := writer.Append(c.ctx(), box, list)
+		if mailbox.KindOf(err) != mailbox.NoPerm {
+			return done, err
+		}
+		list[0].IfOwner = nil
+	}
+	if err := c.confirmCommand(); err != nil { // a new hash of the same password passes
+		return mailstore.Appended{}, err
+	}
+	return writer.Append(c.ctx(), box, list)
+}
+
 // confirmCommand returns an error if the user may no longer run the current command.
 func (c *conn) confirmCommand() error {
 	if err := c.confirmSession(); err != nil {

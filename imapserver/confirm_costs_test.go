@@ -46,7 +46,7 @@ func TestQueriesToConfirm(t *testing.T) {
 		{"FETCH 2 BODY.PEEK[]", 0, 0},
 		{`STORE 1 +FLAGS (\Deleted)`, 0, 2},
 		{"EXPUNGE", 1, 2},
-		{`APPEND "~Work" {1+}` + "\r\nx", 1, 5},
+		{`APPEND "~Work" {1+}` + "\r\nx", 0, 5},
 		{notifyNew, 0, 0},
 		{newMail, 1, 2},
 		{"NOOP", 0, 0},

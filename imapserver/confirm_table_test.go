@@ -5,11 +5,12 @@ import (
 	"testing"
 )
 
-// TestWritesAreConfirmed: the table trusts no command of a guest that changes data.
+// TestWritesAreConfirmed: the table trusts no command of a guest that changes data. APPEND is confirmed
+// by the store instead, as TestRevocations shows.
 func TestWritesAreConfirmed(t *testing.T) {
 	trustedForOwners := []string{"STORE", "UID STORE"}
 	for name, spec := range commands {
-		if spec.trusted == nil || !changesData(name) {
+		if spec.trusted == nil || !changesData(name) || name == "APPEND" {
 			continue
 		}
 		if spec.trusted(&conn{session: &session{guest: true}}) {

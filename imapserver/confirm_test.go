@@ -449,7 +449,7 @@ func TestUnansweredCheckIsNoRevocation(t *testing.T) {
 			n.fail(c.failing)
 			n.deliver("alice", secret)
 			n.ok(writer, "NOOP")
-			for _, command := range []string{"SEARCH TEXT x", "COPY 1 INBOX", "APPEND INBOX {1+}\r\nx"} {
+			for _, command := range []string{"SEARCH TEXT x", "COPY 1 INBOX", "APPEND INBOX CATENATE (TEXT {1+}\r\nx)"} {
 				if got := n.run(writer, command); !strings.Contains(got, "t NO [UNAVAILABLE]") {
 					t.Errorf("%v, %q: %q", c, command, got)
 				}

@@ -39,7 +39,14 @@ type Incoming struct {
 	Binary bool
 	// NonSync means that the client has sent the whole message without waiting for permission (RFC 7888).
 	NonSync bool
+	// IfOwner is a precondition of Append, or nil. If it does not hold for the first message, the error
+	// is of kind NoPerm. Backends are not given one.
+	IfOwner *OwnerLogin
 }
+
+// An OwnerLogin requires that the user who owns a mailbox has this name and this value of
+// mailbox.User.Password, and is not disabled. Within a write, that costs less than a query before it.
+type OwnerLogin struct{ Name, Password string }
 
 // Appended is the outcome of Append.
 type Appended struct {

@@ -19,6 +19,7 @@ type Message struct {
 	UID      imap.UID  // requested UID; 0: the next
 	Delivery bool
 	Saved    time.Time // zero: now
+	IfOwner  *mailstore.OwnerLogin
 }
 
 // SaveDate returns the SAVEDATE of a message that is appended at the time now.
@@ -40,13 +41,18 @@ func (rc *Receiver) Begin(op string, messages []mailstore.Incoming) ([]Message, 
 			End(list[:i], false)
 			return nil, notReceived(op)
 		}
-		list[i] = Message{Draft: d, Flags: m.Flags, Received: m.Received, UID: m.UID, Delivery: m.Delivery, Saved: m.Saved}
+		list[i] = Message{Draft: d, Flags: m.Flags, Received: m.Received, UID: m.UID, Delivery: m.Delivery, Saved: m.Saved, IfOwner: m.IfOwner}
 	}
 	return list, nil
 }
 
 func notReceived(op string) error {
 	return &mailbox.Error{Kind: mailbox.Cannot, Op: op, Text: "the message was not received by this store"}
+}
+
+// OwnerChanged returns the error for a failed mailstore.Incoming.IfOwner.
+func OwnerChanged(op string) error {
+	return &mailbox.Error{Kind: mailbox.NoPerm, Op: op, Text: "the owner's login has changed"}
 }
 
 // End ends the append that Begin began. Set stored if mailboxes now use the blobs of the messages,

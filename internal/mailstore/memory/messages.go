@@ -46,6 +46,11 @@ func (s *Store) Append(ctx context.Context, id mailbox.ID, messages []mailstore.
 			a.Change = t.rules(b).Unchanged()
 			return nil
 		}
+		u := &b.owner.user
+		owner := list[0].IfOwner
+		if owner != nil && (u.Disabled || u.Name != owner.Name || u.Password != owner.Password) {
+			return incoming.OwnerChanged(op)
+		}
 		t.delivery = incoming.Delivery(list)
 		a.Change, err = t.append(b, list)
 		return err

@@ -69,6 +69,9 @@ func (s *Store) Append(ctx context.Context, id mailbox.ID, messages []mailstore.
 // append adds messages to b in one Change. Below the limit of keywords it reads no rows, so it
 // also works in a transaction that relies on a remembered row (a guess, see tx).
 func (t *tx) append(op string, b *box, list []incoming.Message) (*mailbox.Change, error) {
+	if err := t.checkLogin(op, b, list[0].IfOwner); err != nil {
+		return nil, err
+	}
 	if err := t.chargeMail(op, b, incoming.Usage(list), incoming.Delivery(list)); err != nil {
 		return nil, err
 	}
@@ -98,6 +101,22 @@ func (t *tx) append(op string, b *box, list []incoming.Message) (*mailbox.Change
 	}
 	t.conclude(b, a.Change)
 	return a.Change, nil
+}
+
+// checkLogin checks mailstore.Incoming.IfOwner, which may be nil.
+func (t *tx) checkLogin(op string, b *box, owner *mailstore.OwnerLogin) error {
+	if owner == nil {
+		return nil
+	}
+	if !t.guess {
+		const query = `SELECT true FROM users WHERE account = $1 AND name = $2 AND password = $3 AND NOT disabled`
+		return t.require(incoming.OwnerChanged(op), query, b.acct, owner.Name, owner.Password)
+	}
+	const must = `SELECT starling_must(count(*) = cardinality(@keys))
+		FROM @rows AS o(account, name, password) JOIN users u USING (account, name, password)
+		WHERE u.account = ANY(@keys) AND NOT u.disabled`
+	t.execRow(must, b.acct, owner.Name, owner.Password)
+	return nil
 }
 
 func (t *tx) insertMessage(b *box, added semantics.Message, m incoming.Message) {

@@ -9,6 +9,7 @@ import (
 	"github.com/starling-mail/starling/internal/mailstore"
 	"github.com/starling-mail/starling/internal/mailstore/cleanup"
 	"github.com/starling-mail/starling/internal/mailstore/incoming"
+	"github.com/starling-mail/starling/internal/mailstore/records"
 	"github.com/starling-mail/starling/internal/mailstore/semantics"
 	"github.com/starling-mail/starling/internal/mailstore/sqlite/sqlite3"
 	"github.com/starling-mail/starling/mailbox"
@@ -58,10 +59,27 @@ func (s *Store) Append(ctx context.Context, id mailbox.ID, messages []mailstore.
 	return a, err
 }
 
+// checkLogin checks mailstore.Incoming.IfOwner, which may be nil.
+func (t *tx) checkLogin(op string, b *box, owner *mailstore.OwnerLogin) error {
+	if owner == nil {
+		return nil
+	}
+	const query = `SELECT name, password FROM users WHERE account = ?1 AND NOT disabled`
+	var found mailstore.OwnerLogin
+	err := t.Rows(query, records.Into(&found.Name, &found.Password), b.acct)
+	if err == nil && found != *owner {
+		return incoming.OwnerChanged(op)
+	}
+	return err
+}
+
 // append adds messages to b in one Change.
 func (t *tx) append(op string, b *box, list []incoming.Message) (*mailbox.Change, error) {
 	if t.s.cleaner.WrongDatabase() { // the mail would be missing when the right one is back
 		return nil, unavailable(op, cleanup.ErrWrongDatabase)
+	}
+	if err := t.checkLogin(op, b, list[0].IfOwner); err != nil {
+		return nil, err
 	}
 	mail := addition{usage: incoming.Usage(list), delivery: incoming.Delivery(list)}
 	if err := t.chargeMail(op, b, mail); err != nil {

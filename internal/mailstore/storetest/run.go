@@ -142,6 +142,7 @@ func run(t *testing.T, without map[string]string, events bool, open func(t *test
 		{name: "write all users or none", test: testWriteNone},
 		{name: "remove user", test: testRemoveUser},
 		{name: "log out", test: testLogOut},
+		{name: "if owner", test: testIfOwner},
 		{name: "app passwords", test: testAppPasswords},
 		{name: "user pages", test: testUserPages},
 		{name: "user preconditions", test: testUserPreconditions},
