@@ -91,7 +91,7 @@ type Listen struct {
 	// The protocol of this listener. `imaps`, `pop3s` and `submissions` use implicit TLS, and the
 	// other protocols for mail clients offer STARTTLS. An MTA uses `lmtp` to deliver mail,
 	// with optional STARTTLS on TCP, and `sasl` to verify passwords. POP3, ManageSieve and submission
-	// clients are passed on to the user's backend. See docs/guides/protocols.md.
+	// clients are passed on to the user's backend; the built-in store serves the first two itself. See docs/guides/protocols.md.
 	Protocol string `toml:"protocol" oneof:"imap imaps lmtp sasl pop3 pop3s managesieve submission submissions" required:"yes"`
 	// The load balancers whose connections must begin with a PROXY protocol header (v1 or v2), for
 	// example `["10.0.0.1/32"]`. Other clients must not send one.

@@ -78,8 +78,9 @@ func (s *Session) Serve(ctx context.Context, conn io.ReadWriter) error {
 	s.w = bufio.NewWriterSize(conn, bufferSize)
 	err := s.serve(ctx, bufio.NewReaderSize(conn, maxLine))
 	flushErr := s.w.Flush()
-	if !s.quit {
-		s.saveFlags(ctx) // as Dovecot does
+	if !s.quit { // the client may not have got its mail, so as in Dovecot, only \Recent changes
+		s.drop.reset()
+		s.saveFlags(ctx)
 	}
 	if err != nil {
 		return err

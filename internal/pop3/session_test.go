@@ -193,11 +193,11 @@ func TestAnswers(t *testing.T) {
 	}
 }
 
-// The flags are those that Dovecot 2.3 leaves.
+// The flags are those that Dovecot 2.3 leaves in front of an IMAP server.
 func TestChangesOfTheMailbox(t *testing.T) {
 	for commands, want := range map[string]string{
 		"RETR 1|TOP 2 9|QUIT|":            `1 [\Seen], 2`,
-		"RETR 1|":                         `1 [\Seen], 2`,
+		"RETR 1|":                         "1, 2",
 		"RETR 1|DELE 1|RSET|RETR 2|QUIT|": `1, 2 [\Seen]`,
 		"DELE 1|QUIT|":                    "2",
 		"DELE 1|":                         "1, 2",
