@@ -193,6 +193,9 @@ func (w *way) works(n *lateNode, r *revocation, isRevoked bool) (works bool, rec
 // TestRevocations crosses each revocation with each way to read or write, on a node that is behind. Each way
 // must work without the revocation.
 func TestRevocations(t *testing.T) {
+	if testing.Short() {
+		t.Skip("thousands of servers with one client each only cost time with the race detector")
+	}
 	forBothStores(t, func(t *testing.T, isShared bool) {
 		for _, r := range slices.Concat(loginRevocations(), rightsRevocations()) {
 			for _, w := range slices.Concat(waysToRead, waysToWrite) {

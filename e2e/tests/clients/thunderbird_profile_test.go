@@ -33,6 +33,7 @@ var germanFolders = []string{filteredFolder, "Haus & Hof"}
 // TestThunderbirdOldProfile takes a German profile from a direct connection to the proxy, through all planned
 // operations, and back. The short form has only tracking mode, and only a drain.
 func TestThunderbirdOldProfile(t *testing.T) {
+	e2e.SkipIfShort(t)
 	t.Parallel()
 	e2e.Need(t, "python3", "thunderbird")
 	modes := []string{config.ModeTrack, config.ModeRelay}
@@ -42,10 +43,6 @@ func TestThunderbirdOldProfile(t *testing.T) {
 		{"reload", (*proxySite).reloadNode},
 		{"move", (*proxySite).moveUser},
 		{"migration", (*proxySite).migrateUser},
-	}
-	if testing.Short() {
-		modes = modes[:1]
-		operations = operations[:1]
 	}
 	for _, mode := range modes {
 		t.Run(mode, func(t *testing.T) {
@@ -206,10 +203,7 @@ func (u *profileUser) switchTo(server, name string) {
 // restDuring runs an operation while Thunderbird is in IDLE. It must log in again unless it stays connected,
 // and show the next mail.
 func (u *profileUser) restDuring(name string, operation func(*proxySite), stays bool) {
-	limit := 15 * time.Second
-	if testing.Short() {
-		limit = e2e.Soon // for a busy machine; the scheduled check comes only after ten minutes
-	}
+	const limit = 15 * time.Second
 	u.synchronize()
 	u.call(nil, "rest")
 	before := u.logins()

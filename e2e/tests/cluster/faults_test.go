@@ -159,6 +159,7 @@ func testFaults(t *testing.T, mode string) {
 // TestClusterLateNetwork delays all messages between nodes by 20 ms, and reorders and repeats
 // packets. Clients in IDLE must still show exactly the contents of the store.
 func TestClusterLateNetwork(t *testing.T) {
+	e2e.SkipIfShort(t)
 	t.Parallel()
 	for name, cluster := range map[string]map[string]any{
 		"both lanes":   nil,

@@ -104,6 +104,7 @@ func TestMbsyncSwitchesWithoutDownloads(t *testing.T) {
 }
 
 func TestThunderbirdSwitchesWithoutDownloads(t *testing.T) {
+	e2e.SkipIfShort(t)
 	e2e.Need(t, "python3", "thunderbird")
 	t.Parallel()
 	server := withNestedMail(t, dovecot.Config{})
