@@ -5,6 +5,9 @@ import (
 	"errors"
 	"fmt"
 	"io/fs"
+	"os"
+	"os/signal"
+	"syscall"
 	"time"
 
 	"github.com/rs/zerolog"
@@ -21,7 +24,7 @@ import (
 // opens the store both lock the data directory. So they never use the store at the same time.
 type control struct {
 	*admin.Service
-	ctx  context.Context // ends at the first SIGINT or SIGTERM
+	ctx  context.Context // ends at the first of commandSignals
 	stop context.CancelFunc
 }
 
@@ -31,7 +34,8 @@ func (a *app) control() (*control, error) {
 	if a.opened != nil {
 		return a.opened, nil
 	}
-	ctx, stop := signalContext(context.Background())
+	ctx, stop := signal.NotifyContext(context.Background(), commandSignals()...)
+	context.AfterFunc(ctx, stop) // a second signal ends the process
 	var s *admin.Service
 	c, err := a.config()
 	if err == nil {
@@ -46,6 +50,15 @@ func (a *app) control() (*control, error) {
 	a.warnIfSilent(ctx, s, silenceWarning)
 	a.opened = &control{s.ForCommand(&a.subjects), ctx, stop}
 	return a.opened, nil
+}
+
+// commandSignals returns the signals that end a command cleanly.
+func commandSignals() []os.Signal {
+	signals := []os.Signal{os.Interrupt, syscall.SIGTERM}
+	if !signal.Ignored(syscall.SIGHUP) { // as by nohup
+		signals = append(signals, syscall.SIGHUP)
+	}
+	return signals
 }
 
 // silenceWarning is the time after which a command says that the server has not answered.
@@ -177,4 +190,33 @@ func mapped[In, Out any](list []In, f func(In) Out) []Out {
 		out[i] = f(item)
 	}
 	return out
+}
+
+// askAbout calls ask, which may wait at the terminal for long. It returns an error if the name of a user has got
+// another owner meanwhile, or has lost its owner.
+func (a *app) askAbout(user string, ask func() error) error {
+	if !a.hasTerminal() {
+		return ask()
+	}
+	return a.keepingOwner(user, ask)
+}
+
+// keepingOwner is askAbout with or without a terminal. The first lookup binds the name to its account for this command.
+func (a *app) keepingOwner(user string, ask func() error) error {
+	before, _ := a.do(admin.GetPasswordState{User: user}) // the command itself reports errors
+	// Others may open the store meanwhile, and Ctrl-C must end the process.
+	if err := a.endControl(); err != nil {
+		return err
+	}
+	if err := ask(); err != nil {
+		return err
+	}
+	after, err := a.do(admin.GetPasswordState{User: user})
+	if err != nil && mailbox.KindOf(err) != mailbox.NonExistent && before.User != "" {
+		return err
+	}
+	if after.User != before.User {
+		return fmt.Errorf("%s was renamed, removed or added meanwhile: nothing was changed", user)
+	}
+	return nil
 }

@@ -273,7 +273,7 @@ func (a *app) confirmZero(name string, yes bool) error {
 	if !a.hasTerminal() {
 		return nil
 	}
-	return a.confirm("Set the limit to 0?")
+	return a.askAbout(name, func() error { return a.confirm("Set the limit to 0?") })
 }
 
 // A quotaRecord is a user, or several users who share limits, in the output of "quota list --json"

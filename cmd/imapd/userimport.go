@@ -116,7 +116,8 @@ func (a *app) importUserList(list *userlist.List, f userImport) error {
 			}
 		}
 		if mailbox.KindOf(err) == mailbox.NonExistent { // a repetition would change the name's next owner
-			return fmt.Errorf("%w\nImported so far: %s. Take that user out of the list, and run the command again", err, display.Count(done, "user"))
+			return fmt.Errorf("%w\nImported so far: %s. Take that user out of the list, or write the new name after a rename, "+
+				"and run the command again", err, display.Count(done, "user"))
 		}
 		if err != nil {
 			next := auth.SkipExisting

@@ -40,7 +40,11 @@ With --none, the store has no password for the user. A password in a login sourc
 			if remove {
 				return a.changePassword(user, admin.RemovePassword{User: user})
 			}
-			secret, err := a.secret(p)
+			var secret auth.Secret
+			err := a.askAbout(user, func() (err error) {
+				secret, err = a.secret(p)
+				return err
+			})
 			if err != nil {
 				return err
 			}

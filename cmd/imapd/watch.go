@@ -9,7 +9,6 @@ import (
 	"os/signal"
 	"path/filepath"
 	"strings"
-	"syscall"
 	"time"
 
 	"github.com/emersion/go-imap/v2"
@@ -157,7 +156,9 @@ func (w watchRunner) run(ctx context.Context) error {
 		begun = time.Now()
 	}
 
-	signalled, stop := signal.NotifyContext(ctx, watchSignals()...)
+	// A second signal does not end the process at once, because timeout(1) sends each signal twice. The watch
+	// first ends the command of --exec, which takes two seconds at most.
+	signalled, stop := signal.NotifyContext(ctx, commandSignals()...)
 	defer stop()
 	ctx, stopWatchingReader := untilReaderLeaves(signalled, unguarded(w.stdout))
 	defer stopWatchingReader()
@@ -226,17 +227,6 @@ func (f *watchFlags) outcome(end watchEnd) error {
 		return f.server.tokens.ExplainRefusal(f.user)
 	}
 	return errors.New(display.Printable(err.Error()) + importAdvice(err))
-}
-
-// watchSignals returns the signals that end a watch. A second signal does not end the process at
-// once, because timeout(1) sends each signal twice. The watch first ends the command of --exec,
-// which takes two seconds at most.
-func watchSignals() []os.Signal {
-	signals := []os.Signal{os.Interrupt, syscall.SIGTERM}
-	if !signal.Ignored(syscall.SIGHUP) { // as by nohup
-		signals = append(signals, syscall.SIGHUP)
-	}
-	return signals
 }
 
 // watchingLine returns the line that tells scripts and people that the watch has begun.

@@ -21,7 +21,7 @@ import (
 // newMailWorker returns a Service for a store with this number of users.
 func newMailWorker(tb testing.TB, users int) *Service {
 	tb.Helper()
-	store, err := sqlite.Open(tb.Context(), sqlite.Options{Dir: tb.TempDir()})
+	store, err := sqlite.Open(tb.Context(), sqlite.Options{Dir: tb.TempDir(), DeletedRetention: time.Hour})
 	if err != nil {
 		tb.Fatal(err)
 	}

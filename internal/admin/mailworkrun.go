@@ -120,23 +120,23 @@ func (r *mailRun) user(ctx context.Context, u mailbox.User) {
 		}
 		return
 	}
-	to := destination{account: u.Account, name: mailbox.CanonicalName(r.To), create: r.Create}
+	to := destination{account: u.Account, name: mailbox.CanonicalName(r.To), create: r.Create || r.Do == MailRestore}
 	for _, box := range boxes {
 		if box.Name == to.name && !r.ofDeleted() {
 			to.id = box.ID
 		}
 	}
 	for _, box := range boxes {
-		if box.ID.IsZero() || box.ID == to.id || !r.selects(box) {
+		if box.ID.IsZero() || box.ID == to.id && !r.ofDeleted() || !r.selects(box) {
 			continue
 		}
 		r.found.Store(true)
 		if among != nil && len(among[box.ID]) == 0 {
 			continue
 		}
-		if r.Do == MailRestore {
-			to = destination{account: u.Account, name: cmp.Or(mailbox.CanonicalName(r.To), box.Name), create: true}
-			to.isNamesake = r.To == "" && (!box.Deleted.IsZero() || box.IsReplaced())
+		if r.Do == MailRestore && r.To == "" {
+			to = destination{account: u.Account, name: box.Name, create: true}
+			to.isNamesake = !box.Deleted.IsZero() || box.IsReplaced()
 		}
 		err := r.mailbox(ctx, u.Name, box, &to, among[box.ID])
 		if mailbox.KindOf(err) == mailbox.NonExistent {

@@ -47,6 +47,24 @@ func TestMailboxDeletedMeanwhile(t *testing.T) {
 	}
 }
 
+// TestRestoreKeepsItsDestination deletes the destination between two mailboxes. A new one would lack the first mail.
+func TestRestoreKeepsItsDestination(t *testing.T) {
+	s := newMailWorker(t, 1)
+	s.deliver(t, "one")
+	countAndFailures(t, s, MailWork{Do: MailCopy, Keys: "ALL", To: "Second", Create: true})
+	countAndFailures(t, s, MailWork{Do: MailExpunge, Keys: "ALL"})
+	s.ParseKeys = func(string, mailstore.Mail) (MailQuery, error) {
+		return func(ctx context.Context, box mailstore.Info) (imap.UIDSet, error) {
+			_ = s.Store.Delete(ctx, box.Account, "To") // it is missing before the first mailbox
+			return imap.UIDSetNum(1), nil
+		}, nil
+	}
+	count, failures := countAndFailures(t, s, MailWork{Do: MailRestore, Keys: "ALL", To: "To"})
+	if count != 1 || !strings.Contains(failures, "To was deleted") {
+		t.Errorf("%d messages, failures %q", count, failures)
+	}
+}
+
 // TestMailWorkSparesMigration: no work changes the copy that a migration makes. Mail that is being
 // migrated out of the store is the original, and does change.
 func TestMailWorkSparesMigration(t *testing.T) {

@@ -2,6 +2,7 @@ package admin
 
 import (
 	"context"
+	"slices"
 	"strings"
 	"testing"
 	"time"
@@ -99,6 +100,38 @@ func TestRestoreUserSharedQuotas(t *testing.T) {
 	must(err)
 	if len(quotas) != 1 || quotas[0].Name != "@family" {
 		t.Errorf("the user has the shared quotas %+v, want only @family", quotas)
+	}
+}
+
+// TestRestoredRightsOfNames: a right that an owner has given to a name returns only for the same person.
+func TestRestoredRightsOfNames(t *testing.T) {
+	s := newAccountSite(t)
+	backup := s.backup()
+	owner, err := backup.User(t.Context(), archived)
+	s.must(err)
+	inbox, err := backup.Lookup(t.Context(), owner.Account, mailbox.Inbox)
+	s.must(err)
+	s.addUser(s.archive, "leaver@old.example", "sales@old.example", "vacant@old.example")
+	returns := map[string]bool{
+		"sales@old.example":   false, // has a next owner
+		"vacant@old.example":  false, // may get one
+		"waiting@old.example": true,
+		"@old.example":        true,
+	}
+	for name := range returns {
+		c := mailbox.RightsChange{Mailbox: inbox.ID, Owner: owner.Account, To: mailbox.Grantee{Group: name}, Add: mailbox.RightRead}
+		s.must(backup.ChangeRights(t.Context(), c))
+	}
+
+	restored, err := s.Do(t.Context(), RestoreUserFrom{Folder: "/backup", User: archived})
+	s.must(err)
+	for name, want := range returns {
+		grants, err := s.Store.GrantsTo(t.Context(), name)
+		s.must(err)
+		got := slices.ContainsFunc(grants, func(g mailbox.Grant) bool { return g.Owner == restored.Account })
+		if got != want {
+			t.Errorf("the right of %s has returned: %t", name, got)
+		}
 	}
 }
 

@@ -75,6 +75,7 @@ type restorer struct {
 	account mailbox.AccountID
 	boxes   []mailstore.Info
 	copies  copies
+	chosen  mailbox.ID // the mailbox of MailWork.To, once it has been found
 	// withdrawn has the email IDs of messages that are not restored (MailWork.Withdraw).
 	withdrawn map[[16]byte]bool
 }
@@ -131,7 +132,7 @@ func (r *restorer) restore(ctx context.Context, x MailReport) (n int, found []Ma
 	if r.work.DryRun || len(lost) == 0 {
 		return len(lost), lost, leftOut, nil
 	}
-	to := destination{account: r.account, name: cmp.Or(mailbox.CanonicalName(r.work.To), x.Mailbox), create: true}
+	to := destination{account: r.account, name: cmp.Or(mailbox.CanonicalName(r.work.To), x.Mailbox), id: r.chosen, create: true}
 	for _, b := range r.boxes {
 		if r.work.To == "" && b.ID == box { // it may have been renamed since the backup
 			to.id = box
@@ -139,6 +140,9 @@ func (r *restorer) restore(ctx context.Context, x MailReport) (n int, found []Ma
 	}
 	if err := to.find(ctx, r.to); err != nil {
 		return 0, nil, leftOut, err
+	}
+	if r.work.To != "" {
+		r.chosen = to.id
 	}
 	if r.work.To == "" && to.id != box {
 		if err := r.checkReaders(ctx, box, &to); err != nil {
@@ -190,6 +194,7 @@ func (r *restorer) begin(ctx context.Context, user string) error {
 		return err
 	}
 	r.account = u.Account
+	r.chosen = mailbox.ID{}
 	if r.boxes, err = r.to.List(ctx, u.Account); err != nil {
 		return err
 	}

@@ -135,6 +135,8 @@ func (r *userRestorer) abort(ctx context.Context, cause error) error {
 		if mark == nil {
 			return errors.Join(cause, err)
 		}
+		const format = "%w; %s is incomplete and disabled: if a repetition fails in the same way, remove the user first"
+		return fmt.Errorf(format, cause, r.new.Name)
 	}
 	return r.errIncomplete(cause)
 }

@@ -84,6 +84,9 @@ func (o RestoreUserFrom) do(ctx context.Context, s *Service) (_ User, err error)
 	if err != nil {
 		return User{}, err
 	}
+	if r.mark.Resumed && r.damage.Count() > 0 {
+		r.damage.Add(`if "imapd backup verify" finds no damage, remove the user, and repeat the command`)
+	}
 	if isIncomplete(ctx, backup, old) {
 		r.damage.Add("it was made during a restore of " + name + `, so mail may be missing: remove the user, and choose another backup with --at`)
 	}
@@ -280,10 +283,7 @@ func (r *userRestorer) rights(ctx context.Context) error {
 			if g.Mailbox == mailbox.ID(g.Owner) { // the grantee's answer to the owner's offers
 				c.Mailbox = mailbox.ID(r.new.Account)
 			}
-			there, err = true, nil
-			if g.To.Group == "" {
-				there, err = r.has(ctx, g.ToName, g.To.User, mailbox.ID{})
-			}
+			there, err = r.hasGrantee(ctx, g)
 		case g.To.User == r.old.Account || r.wasGivenToName(g):
 			c.To = mailbox.Grantee{User: r.new.Account}
 			box := g.Mailbox
@@ -307,6 +307,26 @@ func (r *userRestorer) rights(ctx context.Context) error {
 		}
 	}
 	return nil
+}
+
+// hasGrantee reports whether a right of the backup would go to the same person as then. A name that a user has had
+// in the backup may have another owner now.
+func (r *userRestorer) hasGrantee(ctx context.Context, g mailbox.Grant) (bool, error) {
+	name := g.To.Group
+	if name == "" {
+		return r.has(ctx, g.ToName, g.To.User, mailbox.ID{})
+	}
+	if mailbox.IsGroup(name) {
+		return true, nil
+	}
+	former, err := r.from.User(ctx, name)
+	if mailbox.KindOf(err) == mailbox.NonExistent { // the right was waiting for a user
+		return true, nil
+	}
+	if err != nil {
+		return false, err
+	}
+	return r.has(ctx, name, former.Account, mailbox.ID{})
 }
 
 // wasGivenToName reports whether the old user has had a right by the login name, or by an alias that is restored

@@ -26,9 +26,9 @@ type Operation interface {
 	// ShardOf returns the name of the shard that keeps an account, or an error of kind NonExistent.
 	ShardOf(ctx context.Context, account mailbox.AccountID) (string, error)
 
-	// FinishRenames frees the former names and aliases of users whose renaming a crash has interrupted.
-	// Only a store with shards takes several transactions for a renaming. It reads all users.
-	FinishRenames(ctx context.Context) error
+	// SettleUsers completes additions, restores and renamings of users that were interrupted after their
+	// commit, which frees former names. Only a store with shards has such work, and then reads all users.
+	SettleUsers(ctx context.Context) error
 
 	// Erase removes the text of deleted mail from the store's files now, and not in the background.
 	// It describes what remains.

@@ -33,6 +33,10 @@ func (s *Store) checkDirectory(ctx context.Context, repair bool, report func(mai
 	found := func(format string, args ...any) {
 		report(mailstore.Finding{What: "directory: " + fmt.Sprintf(format, args...)})
 	}
+	repairable := func(e postgres.Entry, u mailbox.User, format string, args ...any) {
+		repaired := repair && s.settleUser(ctx, e, u) == nil
+		report(mailstore.Finding{What: "directory: " + fmt.Sprintf(format, args...), Repaired: repaired})
+	}
 	entries, err := s.directory().Entries(ctx)
 	if err != nil {
 		return err
@@ -58,6 +62,8 @@ func (s *Store) checkDirectory(ctx context.Context, repair bool, report func(mai
 		u, there := users[e.Account]
 		delete(users, e.Account)
 		switch {
+		case e.State == postgres.Adding && there:
+			repairable(e, u.User, "the user %s works, but its entry was not confirmed", e.UserName)
 		case e.State == postgres.Adding:
 			found("the user %s was not added completely: add or remove it again", e.UserName)
 		case e.State == postgres.Removing:
@@ -67,10 +73,8 @@ func (s *Store) checkDirectory(ctx context.Context, repair bool, report func(mai
 		case u.shard != e.Shard:
 			found("account %s (%s) is on shard %s, not on %s", e.Account, e.UserName, u.shard, e.Shard)
 		case !hasNamesOf(e, u.User):
-			repaired := repair && s.settleNames(ctx, u.Account, u.Name) == nil
-			what := fmt.Sprintf("directory: the user %s has the names %s, but on shard %s the names %s",
+			repairable(e, u.User, "the user %s has the names %s, but on shard %s the names %s",
 				e.UserName, strings.Join(e.Names, " "), e.Shard, strings.Join(sortedNames(u.User), " "))
-			report(mailstore.Finding{What: what, Repaired: repaired})
 		}
 	}
 	for _, u := range users {

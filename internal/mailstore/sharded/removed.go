@@ -64,27 +64,35 @@ func (s *Store) RestoreUser(ctx context.Context, account mailbox.AccountID, name
 		}
 		return mailbox.User{}, err
 	}
-	// The shard knows only its own names. A user of another shard may have one of the aliases now.
-	var aliases []string
-	for _, alias := range u.Aliases {
-		err := d.Claim(ctx, account, []string{alias})
-		if err == nil {
-			aliases = append(aliases, alias)
-		} else if mailbox.KindOf(err) != mailbox.AlreadyExists {
-			return mailbox.User{}, &mailbox.Error{Kind: mailbox.Unknown, Op: op, Err: err}
-		}
-	}
-	if len(aliases) < len(u.Aliases) {
-		u.Aliases = aliases
-		err = store.UpdateUser(ctx, name, mailbox.UserChange{Aliases: &aliases})
-	}
-	if err == nil {
-		err = d.Settle(ctx, account, aliases)
-	}
+	u, err = s.confirmUser(ctx, u)
 	if err != nil {
 		return mailbox.User{}, &mailbox.Error{Kind: mailbox.Unknown, Op: op, Err: err}
 	}
 	return u, nil
+}
+
+// confirmUser confirms the directory's entry of a user who has been written to a shard. The shard knows only its own
+// names, so a user of another shard may have one of the aliases. The result lacks these.
+func (s *Store) confirmUser(ctx context.Context, u mailbox.User) (mailbox.User, error) {
+	var aliases []string
+	for _, alias := range u.Aliases {
+		err := s.directory().Claim(ctx, u.Account, []string{alias})
+		if err == nil {
+			aliases = append(aliases, alias)
+		} else if mailbox.KindOf(err) != mailbox.AlreadyExists {
+			return u, err
+		}
+	}
+	if len(aliases) < len(u.Aliases) {
+		u.Aliases = aliases
+		err := s.on(ctx, "confirm user", u.Account, func(store *postgres.Store) error {
+			return store.UpdateUser(ctx, u.Name, mailbox.UserChange{Aliases: &aliases})
+		})
+		if err != nil {
+			return u, err
+		}
+	}
+	return u, s.directory().Settle(ctx, u.Account, aliases)
 }
 
 // DeleteRemoved implements mailstore.RemovedUsers.

@@ -50,10 +50,10 @@ func TestUnfinishedRename(t *testing.T) {
 	}
 }
 
-// TestFinishRenames interrupts each kind of change after the shard's commit. The former names must become free.
-func TestFinishRenames(t *testing.T) {
+// TestSettleUsers interrupts each kind of change after the shard's commit. The former names must become free.
+func TestSettleUsers(t *testing.T) {
 	for way, finish := range map[string]func(*testing.T, *Store) error{
-		"repetition": func(t *testing.T, s *Store) error { return s.FinishRenames(t.Context()) },
+		"repetition": func(t *testing.T, s *Store) error { return s.SettleUsers(t.Context()) },
 		"repair": func(t *testing.T, s *Store) error {
 			return s.Check(t.Context(), mailstore.CheckOptions{Repair: true}, func(f mailstore.Finding) {
 				if !f.Repaired {
@@ -80,7 +80,12 @@ func TestFinishRenames(t *testing.T) {
 				must(s.directory().Claim(ctx, u.Account, []string{name + "2"}))
 				must(s.on(ctx, "test", u.Account, func(store *postgres.Store) error { return store.UpdateUser(ctx, name, change) }))
 			}
-			if f := check(t, s); len(f) != 2 {
+			added := postgres.Place{Account: mailbox.NewAccountID(), UserName: "eve", Shard: "a"}
+			_, err := s.directory().Add(ctx, added, nil)
+			must(err)
+			_, err = s.main().AddAccount(ctx, mailbox.User{Name: "eve", Account: added.Account, Aliases: []string{"eva"}}, nil, nil)
+			must(err)
+			if f := check(t, s); len(f) != 3 {
 				t.Errorf("check before: %q", f)
 			}
 
@@ -89,7 +94,7 @@ func TestFinishRenames(t *testing.T) {
 				_, err := s.AddUser(ctx, mailbox.User{Name: name}, nil)
 				must(err)
 			}
-			for _, name := range []string{"ada2", "ada-alias", "bob", "bob2"} {
+			for _, name := range []string{"ada2", "ada-alias", "bob", "bob2", "eva"} {
 				_, err := s.AddUser(ctx, mailbox.User{Name: name}, nil)
 				wantKind(t, "adding "+name, err, mailbox.AlreadyExists)
 			}

@@ -59,7 +59,7 @@ var notForProxies = []struct {
 	{"users and their passwords are the server's; IMAP has no commands to change them", []string{
 		"users", "update user", "renew password", "write users", "write all users or none", "remove user", "log out",
 		"app passwords", "console logins", "last logins", "rename user", "restore user", "retention of removed users",
-		"user pages", "user preconditions"}},
+		"user pages", "user preconditions", "if owner"}},
 	{"the server's administrator sets quotas, and the server counts the usage", []string{storetest.OwnQuotas,
 		"quota", "keep limit", "quota with writers", "recount quota", "mailbox quota", "domain limits", "room in the trash", "grace for deliveries",
 		"quota warnings", "shared quota", "shared quota with writers", "shared quota warnings", "replace without a warning"}},
