@@ -10,14 +10,13 @@ import (
 	"github.com/starling-mail/starling/e2e/testhost"
 )
 
-// Conda returns the path of a program of conda-forge. Without it the test is skipped, and
-// .ci/run fails at its end.
+// Conda returns the path of a program of conda-forge.
 func Conda(t *testing.T, name string) string {
 	t.Helper()
 	testhost.NeedReal(t)
 	path, err := exec.LookPath("/opt/starling-tests/conda/bin/" + name)
 	if err != nil {
-		t.Skipf("%s is not installed: run scripts/install-conda-packages", name)
+		t.Fatalf("%s is not installed: run scripts/install-conda-packages", name)
 	}
 	return path
 }
@@ -52,9 +51,9 @@ func Need(t *testing.T, tools ...string) {
 			continue
 		}
 		if Strict() {
-			t.Fatalf("%s is not installed: see .ci/run in CONTRIBUTING.md", tool)
+			t.Fatalf("%s is not installed: run make packages", tool)
 		}
-		t.Skipf("%s is not installed: see .ci/run in CONTRIBUTING.md", tool)
+		t.Skipf("%s is not installed: run make packages", tool)
 	}
 }
 

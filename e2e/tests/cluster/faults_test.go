@@ -95,6 +95,7 @@ func broken(t *testing.T, n *node.Node, links int) {
 // every client in IDLE must show exactly the contents of the store, and all acknowledged changes
 // must be there (P1, P2, P4).
 func TestClusterFaults(t *testing.T) {
+	e2e.SkipIfShort(t)
 	t.Parallel()
 	for _, mode := range []string{"broadcast", "interest"} {
 		t.Run(mode, func(t *testing.T) {
