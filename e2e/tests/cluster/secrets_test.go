@@ -131,7 +131,7 @@ func (s *strictReceiver) has(subject string) bool {
 func TestChangeSecrets(t *testing.T) {
 	e2e.SkipIfShort(t)
 	db := e2e.StartPostgres(t)
-	runSQL(t, db, `CREATE USER node PASSWORD 'first'`, `CREATE DATABASE mail OWNER node`)
+	runSQL(t, db, `CREATE USER node PASSWORD 'first-key'`, `CREATE DATABASE mail OWNER node`)
 	objects, err := s3test.Start()
 	e2e.Started(t, objects, err, s3test.ErrMissing)
 	setKeys := func(secret string) {
@@ -139,15 +139,15 @@ func TestChangeSecrets(t *testing.T) {
 		objects.AccessKey, objects.SecretKey = secret, secret
 		e2e.Must(t, objects.Run())
 	}
-	setKeys("first")
+	setKeys("first-key")
 	directory, err := slapd.New(t.TempDir())
 	if err == nil {
 		err = directory.Start(t.Context())
 	}
 	e2e.Started(t, directory, err, slapd.ErrMissing)
-	e2e.Must(t, directory.AddUser("node", "node@example.net", "first"))
+	e2e.Must(t, directory.AddUser("node", "node@example.net", "first-key"))
 	const bindDN = "uid=node," + slapd.People
-	receiver := &strictReceiver{secret: "first"}
+	receiver := &strictReceiver{secret: "first-key"}
 	hook := httptest.NewServer(receiver)
 	t.Cleanup(hook.Close)
 
@@ -158,7 +158,7 @@ func TestChangeSecrets(t *testing.T) {
 		plain = files.set("plain", secret)
 		keys = files.set("keys", hookKeys)
 	}
-	configure("first", hookSecret("first"))
+	configure("first-key", hookSecret("first-key"))
 	nodes := e2e.StartNodes(t, 3, "2s", node.Settings{
 		"store": {
 			"kind":     "postgres",
@@ -199,22 +199,22 @@ func TestChangeSecrets(t *testing.T) {
 	expectService()
 
 	tables := []string{"store.postgres", "store.s3", `auth.source "shop"`, `auth.source "staff"`}
-	configure("second", hookSecret("first")+" "+hookSecret("second"))
+	configure("second-key", hookSecret("first-key")+" "+hookSecret("second-key"))
 	reloadAll(t, nodes)
 	expectService()
 	awaitWarnings(t, nodes[0], tables...)
 
-	runSQL(t, db, `ALTER USER node PASSWORD 'second'`, endSessions)
-	setKeys("second")
-	e2e.Must(t, directory.Set(bindDN, "userPassword", "second"))
-	receiver.demand("second")
+	runSQL(t, db, `ALTER USER node PASSWORD 'second-key'`, endSessions)
+	setKeys("second-key")
+	e2e.Must(t, directory.Set(bindDN, "userPassword", "second-key"))
+	receiver.demand("second-key")
 	expectService()
 
-	configure("second", hookSecret("second"))
+	configure("second-key", hookSecret("second-key"))
 	reloadAll(t, nodes)
 	awaitWarnings(t, nodes[0])
 
-	configure("mistyped", hookSecret("second"))
+	configure("mistyped", hookSecret("second-key"))
 	reloadAll(t, nodes)
 	runSQL(t, db, endSessions)
 	expectService()

@@ -30,9 +30,9 @@ func TestChangeKeys(t *testing.T) {
 		t.Fatal(err)
 	}
 	for key, request := range map[string]func(){
-		"put":       func() { put(t, s, []byte("mail")) },
-		"put parts": func() { put(t, s, make([]byte, 6<<20)) },
-		"read": func() {
+		"key to put":       func() { put(t, s, []byte("mail")) },
+		"key to put parts": func() { put(t, s, make([]byte, 6<<20)) },
+		"key to read": func() {
 			if err := s.Probe(t.Context(), id); err != nil {
 				t.Error(err)
 			}
