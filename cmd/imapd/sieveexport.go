@@ -73,8 +73,16 @@ func (a *app) writeHomes(w *scriptdir.Writer, users []admin.User) (exported, fai
 			continue
 		}
 		exported++
+		a.noteExport(u.Name, set)
 	}
 	return exported, failed, nil
+}
+
+// noteExport makes the next import compare the user's scripts. Otherwise it would skip a directory that
+// Dovecot's user has changed back to the state of the last import, or has emptied.
+func (a *app) noteExport(user string, set admin.ScriptSet) {
+	const noDigest = "exported"
+	_, _ = a.do(admin.ImportScripts{User: user, Scripts: set, Digest: noDigest}) // it refuses to undo a later edit
 }
 
 // extensionsOffInDovecot are the extensions of Starling that Dovecot has only on request.
