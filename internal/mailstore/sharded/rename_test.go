@@ -105,6 +105,27 @@ func TestSettleUsers(t *testing.T) {
 	}
 }
 
+// TestSettleUserKeepsLaterAliases changes the aliases of an unconfirmed user after the list of users was read.
+func TestSettleUserKeepsLaterAliases(t *testing.T) {
+	s := open(t, Options{Shards: shards(t, 2)})
+	ctx := t.Context()
+	listed, err := s.AddUser(ctx, mailbox.User{Name: "eve", Aliases: []string{"old"}}, nil)
+	if err != nil {
+		t.Fatal(err)
+	}
+	if err := s.UpdateUser(ctx, "eve", mailbox.UserChange{Aliases: &[]string{"new"}}); err != nil {
+		t.Fatal(err)
+	}
+	var unconfirmed postgres.Entry
+	unconfirmed.State = postgres.Adding
+	if err := s.settleUser(ctx, unconfirmed, listed); err != nil {
+		t.Fatal(err)
+	}
+	if f := check(t, s); len(f) > 0 {
+		t.Errorf("check: %q", f)
+	}
+}
+
 // TestMoveFollowsRename gives the old name to a user of the new shard during the copy.
 func TestMoveFollowsRename(t *testing.T) {
 	s := open(t, Options{Shards: shards(t, 2)})
