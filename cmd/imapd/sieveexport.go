@@ -18,7 +18,7 @@ func (a *app) sieveExport() *cobra.Command {
 		Short: "Write all scripts into a directory, for Dovecot",
 		Long: `Write the scripts of all users into a new or empty directory, in the layout that "imapd sieve
 import" and Dovecot read. Each alias gets a link to the directory of its user. The rules in
-sieve.before are not exported.
+sieve.before are not exported. The scripts stay in the store, with a mark for a later import.
 
 Only the owner can read the files, so give them to Dovecot's user: chown -R mail: DIR
 
@@ -73,16 +73,11 @@ func (a *app) writeHomes(w *scriptdir.Writer, users []admin.User) (exported, fai
 			continue
 		}
 		exported++
-		a.noteExport(u.Name, set)
+		if _, err := a.do(admin.MarkScriptsExported{User: u.Name}); err != nil {
+			a.warn(fmt.Sprintf("a later import may skip %s, because the export is not recorded: %v", u.Name, err))
+		}
 	}
 	return exported, failed, nil
-}
-
-// noteExport makes the next import compare the user's scripts. Otherwise it would skip a directory that
-// Dovecot's user has changed back to the state of the last import, or has emptied.
-func (a *app) noteExport(user string, set admin.ScriptSet) {
-	const noDigest = "exported"
-	_, _ = a.do(admin.ImportScripts{User: user, Scripts: set, Digest: noDigest}) // it refuses to undo a later edit
 }
 
 // extensionsOffInDovecot are the extensions of Starling that Dovecot has only on request.

@@ -29,8 +29,9 @@ func (a *app) sieveImport() *cobra.Command {
 DIR/example.org/alice/sieve/NAME.sieve, and the link DIR/example.org/alice/.dovecot.sieve leads to
 the active one. No node needs to run, and nothing in DIR is changed.
 
-A directory that has not changed since its import is skipped, so a second run undoes no edit,
-unless the scripts were exported in between. Names without a user are listed and skipped.
+A directory that has not changed since its import is skipped, so a second run undoes no edit. The
+first import after "imapd sieve export" compares all directories with the store again. Names without
+a user are listed and skipped.
 
 A user's scripts are not imported if the active one is faulty, if they exceed store.annotation_size,
 if one sends mail and sieve.smtp is not set, or if the user has other scripts in the store. Nor

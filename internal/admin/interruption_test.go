@@ -68,6 +68,7 @@ func accountWrites() []write {
 		writeOf(subject, ActivateScript{User: subject, Name: "main"}),
 		writeOf(subject, DeleteScript{User: subject, Name: "main"}),
 		writeOf(subject, ImportScripts{User: subject, Scripts: scripts, Digest: "1", Replace: true}),
+		writeOf(subject, MarkScriptsExported{User: subject}),
 		writeOf(subject, AdoptScripts{User: subject, Scripts: scripts}),
 		writeOf(subject, SetQuota{User: subject, Changes: storage}),
 		writeOf(subject, SetSharedQuota{Name: "@old.example", Changes: storage}),

@@ -115,6 +115,15 @@ func (o ImportScripts) do(ctx context.Context, s *Service) (bool, error) {
 	return changeScripts(ctx, s, u, "import", change)
 }
 
+// MarkScriptsExported records that a user's scripts were written into a directory; see filters.MarkExported.
+type MarkScriptsExported struct {
+	User string `json:"-"`
+}
+
+func (o MarkScriptsExported) do(ctx context.Context, s *Service) (None, error) {
+	return changeScriptsOf(ctx, s, o.User, filters.MarkExported{})
+}
+
 // AdoptScripts adds the scripts that a user has had on a backend; see filters.Adopt. It returns
 // warnings, a sentence each, about the ways in which the user's mail is now filtered differently.
 type AdoptScripts struct {

@@ -7,7 +7,8 @@ import (
 	"github.com/starling-mail/starling/internal/sieve"
 )
 
-// A Change is an argument of Editor.Apply: PutScript, SetActive, DeleteScript, RenameScript, Import or Adopt.
+// A Change is an argument of Editor.Apply: PutScript, SetActive, DeleteScript, RenameScript, Import,
+// MarkExported or Adopt.
 type Change interface {
 	// apply changes s, or returns an *Error.
 	apply(s *Scripts, canSend bool) error
@@ -134,6 +135,17 @@ func (c Import) apply(s *Scripts, canSend bool) error {
 		return refuse(AlreadyExists, "the user has other scripts in the store")
 	}
 	*s = Scripts{Texts: maps.Clone(c.Texts), Active: c.Active, Imported: c.Digest}
+	return nil
+}
+
+// MarkExported makes the next Import compare the scripts. Otherwise it would skip a directory that
+// Dovecot's user has changed back to the state of the last import, or has emptied.
+type MarkExported struct{}
+
+func (MarkExported) describe() (kind, script string) { return "export", "" }
+
+func (MarkExported) apply(s *Scripts, _ bool) error {
+	s.Imported = "exported" // no directory has this digest
 	return nil
 }
 

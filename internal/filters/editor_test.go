@@ -124,6 +124,7 @@ func TestChanges(t *testing.T) {
 		{change: Import{Texts: texts{"b": "if {"}, Active: "b", Digest: "2", Replace: true}, refusal: InvalidScript},
 		{change: Import{Texts: texts{"b": `require "include"; include "c";`, "c": "if {"}, Active: "b", Digest: "2"}, refusal: InvalidScript},
 		{change: Import{Active: "b", Digest: "2"}, refusal: NonExistent},
+		{change: MarkExported{}, after: with(func(s *Scripts) { s.Imported = "exported" })},
 		{change: Adopt{texts{"a": "discard;", "b": "if {"}, "b"}, after: with(func(s *Scripts) { s.Texts["b"] = "if {" })},
 		{change: Adopt{Texts: texts{"a/b": ""}}, refusal: InvalidName},
 	} {

@@ -29,7 +29,7 @@ type Reader interface {
 type Scripts struct {
 	Texts  map[string]string // by name
 	Active string            // the name of the script that filters mail; "" if there is none
-	// Imported is the Digest of the last Import; "" if there was none.
+	// Imported is the Digest of the last Import, or the mark of a later export; "" if there was neither.
 	Imported string
 }
 
