@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"github.com/starling-mail/starling/internal/mailstore"
+	"github.com/starling-mail/starling/internal/mailstore/feedcodec"
 	"github.com/starling-mail/starling/internal/mailstore/records"
 	"github.com/starling-mail/starling/mailbox"
 )
@@ -83,50 +84,54 @@ func (c *checker) read(list ...stmt) error {
 	return c.s.readAll(ctx, opCheck, append([]stmt{limit}, list...))
 }
 
-// feed reads the whole feed, as nodes do, and checks that the Changes of each mailbox follow each
-// other.
+// wholeFeed reads all events in the order of ReadFeed, which would visit all rows again for each page.
+const wholeFeed = `SELECT event FROM feed WHERE xid > (SELECT feed_floor FROM store) ORDER BY seq`
+
+// feed reads the whole feed, and checks that the Changes of each mailbox follow each other.
 func (c *checker) feed() error {
-	var f feedState
-	if err := c.read(stmt{SQL: feedQuery, Scan: f.scan}); err != nil {
-		return err
-	}
-	at := feedPosition{system: c.s.system, line: f.line, seen: txSnapshot{xmax: f.floor + 1}}
-	for cursor := at.cursor(); ; {
-		events, next, err := c.s.ReadFeed(c.ctx, cursor, checkStep)
-		switch kind := mailbox.KindOf(err); {
-		case kind == mailbox.Corrupt:
-			c.found("the feed cannot be read: %v", err)
-			return nil
-		case kind == mailbox.NonExistent: // the feed was trimmed meanwhile
-			return nil
-		case err != nil:
+	var faults []string // reported later, because the query keeps the feed from being trimmed
+	scan := func(r records.Row) error {
+		var encoded []byte
+		if err := r.Scan(&encoded); err != nil {
 			return err
 		}
-		for _, e := range events {
-			if e.Change != nil {
-				c.follows(e.Change)
-			}
+		e, err := feedcodec.Decode(encoded)
+		if err != nil {
+			return corrupt(opCheck, err)
 		}
-		if next == cursor {
+		if e.Change == nil {
 			return nil
 		}
-		cursor = next
+		if fault := c.follow(e.Change); fault != "" {
+			faults = append(faults, fault)
+		}
+		return nil
 	}
+	err := c.read(stmt{SQL: wholeFeed, Scan: scan})
+	for _, fault := range faults {
+		c.found("the feed: %s", fault)
+	}
+	if mailbox.KindOf(err) == mailbox.Corrupt {
+		c.found("the feed cannot be read: %v", err)
+		return nil
+	}
+	return err
 }
 
-// follows checks that a Change in the feed follows the previous Change of its mailbox. A gap is no
-// fault if the account was on another shard meanwhile, because that shard's feed has the Changes in
-// between.
-func (c *checker) follows(ch *mailbox.Change) {
+// follow notes a Change in the feed, and returns a fault unless it follows the previous Change of its
+// mailbox. A gap is no fault if the account was on another shard meanwhile, because that shard's feed
+// has the Changes in between.
+func (c *checker) follow(ch *mailbox.Change) (fault string) {
 	last := c.fed[ch.Mailbox]
 	elsewhere := c.s.o.Shard != "" || ch.Line != c.lines[ch.Mailbox] // or a restore has lost them
 	allowedGap := ch.Prev > last && elsewhere
 	follows := last == 0 || ch.Prev == last || allowedGap
 	if !follows || ch.ModSeq <= ch.Prev {
-		c.found("the feed: after modseq %d of mailbox %s comes a change from %d to %d",
+		fault = fmt.Sprintf("after modseq %d of mailbox %s comes a change from %d to %d",
 			last, ch.Mailbox, ch.Prev, ch.ModSeq)
 	}
 	c.fed[ch.Mailbox], c.lines[ch.Mailbox] = ch.ModSeq, ch.Line
+	return fault
 }
 
 // mailboxes compares the row of each mailbox with its messages and its expunge log.

@@ -6,7 +6,9 @@ import (
 	"github.com/emersion/go-imap/v2"
 
 	"github.com/starling-mail/starling/internal/mailstore"
+	"github.com/starling-mail/starling/internal/mailstore/feedcodec"
 	"github.com/starling-mail/starling/internal/mailstore/records"
+	"github.com/starling-mail/starling/mailbox"
 )
 
 // PostgreSQL keeps the plans that it has made for empty tables. With such a plan, reading one
@@ -96,5 +98,22 @@ func TestPlanForUserPages(t *testing.T) {
 		if n < limit || n > 10*limit {
 			t.Errorf("plan for %s tables: %d rows read for %d users", plan, n, limit)
 		}
+	}
+}
+
+// The feed has the events of a week. Each query for a page of them would visit all.
+func TestCheckReadsFeedWithoutPages(t *testing.T) {
+	const pages = 20
+	s := open(t, Options{})
+	event := feedcodec.Encode(mailbox.Event{Kind: mailbox.EventQuotaChanged})
+	exec(t, s.o.URL, `INSERT INTO feed (event) SELECT $1 FROM generate_series(1, $2::bigint)`, event, pages*checkStep)
+	c := &checker{s: s, ctx: t.Context(), report: func(f mailstore.Finding) { t.Error(f.What) }}
+	before := s.pool.Stat().AcquireCount()
+	if err := c.feed(); err != nil {
+		t.Fatal(err)
+	}
+	queries := s.pool.Stat().AcquireCount() - before
+	if queries < 1 || queries > pages/2 { // the store's background work makes some too
+		t.Errorf("%d queries for %d pages of events", queries, pages)
 	}
 }
