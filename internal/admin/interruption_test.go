@@ -2,6 +2,7 @@ package admin
 
 import (
 	"context"
+	"errors"
 	"fmt"
 	"maps"
 	"reflect"
@@ -281,6 +282,22 @@ func TestRepetitionFinishesOperation(t *testing.T) {
 		}
 		s.must(w.run(ctx, s.Service))
 		hangUp()
+	})
+}
+
+// TestInterruptedCallerBeginsNoChange: Ctrl-C came while the command was still opening the store.
+func TestInterruptedCallerBeginsNoChange(t *testing.T) {
+	forEachWrite(t, func(t *testing.T, w write) {
+		if !changesOneUser(w.operation) {
+			return
+		}
+		s := newAccountSite(t)
+		ctx, interrupt := context.WithCancel(t.Context())
+		interrupt()
+		err := w.run(ctx, s.Service)
+		if !errors.Is(err, context.Canceled) || s.stepped.commits > 0 {
+			t.Errorf("%d commits, and the error %v", s.stepped.commits, err)
+		}
 	})
 }
 

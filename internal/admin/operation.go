@@ -39,12 +39,15 @@ type None struct{}
 
 // Do carries out an operation. Errors carry a mailbox.Kind.
 func (s *Service) Do[Out any](ctx context.Context, o Operation[Out]) (Out, error) {
+	var out Out
+	if changesOneUser(o) && ctx.Err() != nil { // once begun, it would complete
+		return out, ctx.Err()
+	}
 	if s.server == nil {
 		ctx, bound, prepared := prepare(ctx, s, o, s.subjects.accountOf(o))
 		defer func() { s.subjects.note(o, bound.subjectAccount()) }()
 		return prepared.do(ctx, bound)
 	}
-	var out Out
 	resp, err := s.server.send(ctx, o, s.subjects)
 	if err != nil {
 		return out, err
