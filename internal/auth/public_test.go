@@ -39,3 +39,14 @@ func TestPublicAccount(t *testing.T) {
 		})
 	}
 }
+
+func TestUnknownPublicAccountAdmitsNobody(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		a, _ := newSourceAuth(t, new(bytes.Buffer))
+		a.o.IsPublic = func(context.Context, string) (bool, error) { return true, errOutage }
+		_, err := a.Authenticate(t.Context(), testRemote, Credentials{User: "alice", Proof: &Proof{certified: true}})
+		if !errors.Is(err, errOutage) {
+			t.Errorf("got %v, want the store's error", err)
+		}
+	})
+}

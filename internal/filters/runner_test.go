@@ -16,7 +16,7 @@ import (
 	"github.com/starling-mail/starling/mailbox"
 )
 
-const required = `require ["fileinto", "copy", "imap4flags", "reject", "include", "duplicate", "vacation"];`
+const required = `require ["fileinto", "copy", "imap4flags", "reject", "include", "duplicate", "vacation", "enotify"];`
 
 func (f *fixture) activate(text string) {
 	f.Helper()
@@ -50,6 +50,9 @@ func (f *fixture) run(r *Runner) string {
 	if plan.Vacation != nil {
 		words = append(words, "vacation")
 	}
+	for range plan.Notifications {
+		words = append(words, "notify")
+	}
 	for range plan.Faults {
 		words = append(words, "fault")
 	}
@@ -70,6 +73,8 @@ func TestSiteRulesRunFirst(t *testing.T) {
 		{`fileinto :copy "Archive"; redirect :copy "a@example.com";`, `reject "no";`, "reject"},
 		{`redirect :copy "ANN@example.com"; redirect :copy "a@example.com";`, forward, "ann@example.com a@example.com"},
 		{`fileinto :copy "Archive";`, `fileinto "A"; include "missing";`, "[] Archive[] fault"},
+		{`vacation "closed"; notify "mailto:a@example.com";`, `notify "mailto:b@example.com";`, "[] vacation notify notify"},
+		{`keep; reject "no";`, `reject "no";`, "reject fault"},
 		{`keep; reject "no";`, `fileinto "A";`, "A[] fault"},
 		{`if {`, `fileinto "A";`, "A[] fault"},
 	} {
@@ -79,6 +84,59 @@ func TestSiteRulesRunFirst(t *testing.T) {
 		r.SetSiteRules(f.siteRules(required+c.site, true))
 		if got := f.run(r); got != c.want {
 			t.Errorf("%+v: got %q", c, got)
+		}
+	}
+}
+
+func TestReliesOnRedirects(t *testing.T) {
+	for _, c := range []struct {
+		site, own string
+		want      bool
+	}{
+		{`keep;`, `discard;`, false},
+		{`keep;`, forward, true},
+		{`keep;`, forward + `keep;`, false},
+		{`fileinto :copy "Archive";`, forward, true},
+		{`fileinto :copy "Archive";`, forward + `fileinto "A";`, false},
+	} {
+		f := newFixture(t)
+		f.activate(c.own)
+		r := NewRunner(f.store)
+		r.SetSiteRules(f.siteRules(required+c.site, true))
+		plan, err := f.tryRun(r, f.recipient())
+		if err != nil || plan.ReliesOnRedirects() != c.want {
+			t.Errorf("%+v: %v, plan %+v", c, err, plan)
+		}
+	}
+}
+
+func TestApplies(t *testing.T) {
+	f := newFixture(t)
+	r := NewRunner(f.store)
+	if r.Applies(f.recipient()) {
+		t.Error("filters apply without any script")
+	}
+	for _, site := range []string{`discard;`, `if {`} {
+		r.SetSiteRules(f.siteRules(site, true))
+		if !r.Applies(f.recipient()) {
+			t.Errorf("the site's rule %q does not apply", site)
+		}
+	}
+	r.SetSiteRules(SiteRules{})
+	f.activate(`discard;`)
+	if !r.Applies(f.recipient()) {
+		t.Error("the user's script does not apply")
+	}
+}
+
+func TestSiteRemembersDuplicatesBesideUsersScript(t *testing.T) {
+	f := newFixture(t)
+	f.activate(`fileinto "A";`)
+	r := NewRunner(f.store)
+	r.SetSiteRules(f.siteRules(required+`if duplicate { discard; }`, true))
+	for _, want := range []string{"A[]", ""} {
+		if got := f.run(r); got != want {
+			t.Errorf("got %q, want %q", got, want)
 		}
 	}
 }

@@ -21,6 +21,8 @@ func TestDestinations(t *testing.T) {
 		{"ann", `fileinto "inbox"; fileinto "Missing"; fileinto "a//b"; keep;`, "INBOX"},
 		{"ann", `fileinto :flags "x" "Missing";`, "INBOX[x]"},
 		{"ann", `keep :flags "x"; fileinto "Missing";`, "INBOX[x]"},
+		{"ann", `keep :flags "x"; fileinto :flags "y" "INBOX";`, "INBOX[y]"},
+		{"ann", `fileinto :specialuse "\\Archive" :create "Old"; fileinto :specialuse "\\Archive" "B";`, "Old"},
 		{"ann+A", `keep; fileinto "A"; fileinto "Missing";`, "A"},
 		{"ann+A", `fileinto "INBOX";`, "INBOX"},
 		{"ann", `fileinto :create "New/Deep"; fileinto :create "A";`, "A New/Deep"},
@@ -155,6 +157,7 @@ func TestFiltersSeeTheEndOfALongHeader(t *testing.T) {
 	padding := strings.Repeat("X-Padding: "+strings.Repeat("x", 900)+"\r\n", 2*spoolMemory/900)
 	s.want("long header", s.outcome(s.node(), letter(padding+"X-Spam: Yes\r\n")), "250|Spam|")
 	s.want("no header", s.outcome(s.node(), "\r\nX-Spam: Yes\r\n\r\n"), "250|INBOX Spam|")
+	s.want("no body", s.outcome(s.node(), padding+"X-Spam: Yes\r\n"), "250|INBOX Spam Spam|")
 }
 
 func TestNoticeIsNotFiltered(t *testing.T) {

@@ -13,6 +13,7 @@ import (
 
 	"github.com/starling-mail/starling/internal/filters"
 	"github.com/starling-mail/starling/internal/testsupport/smtpsink"
+	"github.com/starling-mail/starling/mailbox"
 )
 
 const (
@@ -139,6 +140,7 @@ func TestLoops(t *testing.T) {
 		check("another user's redirect", letter(redirectedFrom+": bob@example.org\r\n"), true)
 		check("the same mail by another way", letter(receivedAgo(0)), false)
 		check("another mail with its Message-ID", letter("")+"page 2\r\n", true)
+		check("another subject with the same text", letter("Subject: other\r\n"), true)
 		time.Sleep(redirectMemory)
 		check("the same mail much later", letter(""), true)
 	})
@@ -154,6 +156,32 @@ func TestSimultaneousCopiesAreRedirectedOnce(t *testing.T) {
 	}
 	running.Wait()
 	s.want("four copies", s.stored()+"|"+s.sent(), "INBOX INBOX INBOX|"+annAtHome)
+}
+
+func TestCopyDuringRedirectIsKept(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		s := newFilterSite(t)
+		s.script(redirectOnly)
+		node := s.node()
+		s.sink.Reply(smtpsink.Greeting, smtpsink.Hang)
+		var first sync.WaitGroup
+		first.Go(func() { s.deliver(node, "ann", letter("")) })
+		<-s.sink.Hanging
+		s.sink.Reply(smtpsink.Greeting, "")
+		s.want("the second copy", s.outcome(node, letter("")), "250|INBOX|")
+		first.Wait()
+	})
+}
+
+// The next attempt must not count as a copy that arrives at the same time.
+func TestRedirectAfterFailedHistory(t *testing.T) {
+	s := newFilterSite(t)
+	s.script(redirectOnly)
+	node := s.node()
+	s.fail("EntryValue", mailbox.Unavailable)
+	s.want("without the history", s.outcome(node, letter("")), "451||")
+	s.fail("EntryValue", mailbox.Other)
+	s.want("the next attempt", s.outcome(node, letter("")), "250||"+annAtHome)
 }
 
 func TestAllSendingOfAMailSharesOneTimeLimit(t *testing.T) {

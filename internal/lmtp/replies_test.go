@@ -1,7 +1,9 @@
 package lmtp
 
 import (
+	"context"
 	"fmt"
+	"net"
 	"strings"
 	"sync"
 	"testing"
@@ -24,6 +26,18 @@ func TestClusterSendsOneReply(t *testing.T) {
 	if len(replies) != 1 || replies[0].From != "" || replies[0].To[0] != stranger {
 		t.Errorf("got %q, want one reply with an empty sender", replies)
 	}
+}
+
+// TestReplyIsClaimedBeforeItIsSent lets another node reply while this one connects to the MTA.
+func TestReplyIsClaimedBeforeItIsSent(t *testing.T) {
+	s := newFilterSite(t)
+	s.script(`vacation "away";`)
+	slow := s.node()
+	slow.o.Filters.MTA.Dial = func(ctx context.Context, address string) (net.Conn, error) {
+		s.deliver(s.node(), "ann", letter(""))
+		return s.sink.Dial(ctx, address)
+	}
+	s.want("two mails", s.outcome(slow, letter("")), "250|INBOX INBOX|"+stranger)
 }
 
 func TestTimeBetweenReplies(t *testing.T) {

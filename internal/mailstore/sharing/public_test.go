@@ -39,17 +39,20 @@ func TestIsPublic(t *testing.T) {
 		Owner: keeper.Account, OwnerName: keeper.Name,
 		To: mailbox.Grantee{Group: mailbox.Anyone}, ToName: mailbox.Anyone, Rights: mailbox.RightPost,
 	}}
+	toItself := []mailbox.Grant{grants[0]}
+	toItself[0].To = mailbox.Grantee{User: keeper.Account}
 	for name, c := range map[string]struct {
 		account oneAccount
 		want    bool
 	}{
-		"shared":              {oneAccount{keeper, public, grants}, true},
-		"not yet shared":      {oneAccount{keeper, public, nil}, true},
-		"only INBOX":          {oneAccount{keeper, public[:1], nil}, false},
-		"a person":            {oneAccount{keeper, personal, nil}, false},
-		"a person who shares": {oneAccount{keeper, personal, grants}, true},
-		"with a password":     {oneAccount{withPassword, public, grants}, false},
-		"another name":        {oneAccount{other, public, grants}, false},
+		"shared":                {oneAccount{keeper, public, grants}, true},
+		"not yet shared":        {oneAccount{keeper, public, nil}, true},
+		"only INBOX":            {oneAccount{keeper, public[:1], nil}, false},
+		"a person":              {oneAccount{keeper, personal, nil}, false},
+		"a person who shares":   {oneAccount{keeper, personal, grants}, true},
+		"a person's own rights": {oneAccount{keeper, personal, toItself}, false},
+		"with a password":       {oneAccount{withPassword, public, grants}, false},
+		"another name":          {oneAccount{other, public, grants}, false},
 	} {
 		got, err := IsPublic(t.Context(), c.account, c.account.user.Name)
 		if got != c.want || err != nil {

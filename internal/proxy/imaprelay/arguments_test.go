@@ -27,6 +27,8 @@ func TestEcho(t *testing.T) {
 		{"SEARCH TEXT {4+}\r\na\r\nb", false, true},
 		{"STATUS a&AA0ACg-b (MESSAGES)", false, true},
 		{"APPEND x {11+}\r\ntemporary\r\n", false, false},
+		{"STORE 1 FLAGS {4+}\r\na\r\nb", false, true},
+		{"RENAME x {4+}\r\na\r\nb", false, true},
 		{"APPEND {9+}\r\ntemporary {2+}\r\n\r\n", true, false},
 		{"UID REPLACE 1 x {11+}\r\ntemporary\r\n", false, false},
 		{"APPEND x CATENATE (URL {12+}\r\ntemporary%0a)", true, true},
