@@ -48,6 +48,11 @@ func (s *Service) Do[Out any](ctx context.Context, o Operation[Out]) (Out, error
 		defer func() { s.subjects.note(o, bound.subjectAccount()) }()
 		return prepared.do(ctx, bound)
 	}
+	if changesOneUser(o) {
+		var stop func()
+		ctx, stop = withAnswerGrace(ctx)
+		defer stop()
+	}
 	resp, err := s.server.send(ctx, o, s.subjects)
 	if err != nil {
 		return out, err
