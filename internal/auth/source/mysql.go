@@ -45,11 +45,14 @@ func mysqlConfig(dsn string) (*mysql.Config, error) {
 	}
 	c.Net, c.Addr = "tcp", net.JoinHostPort(u.Hostname(), cmp.Or(u.Port(), "3306"))
 	c.Logger = silent{} // errors are returned too
-	// Without autocommit, a connection would see for ever the rows of its first query.
-	c.Params = map[string]string{"autocommit": "1"}
-	// The driver asks for these in the handshake too, but a server may ignore that.
-	if err := c.Apply(mysql.Charset("utf8mb4", "utf8mb4_general_ci")); err != nil {
-		return nil, err
+	c.Params = map[string]string{
+		// Without autocommit, a connection would see for ever the rows of its first query.
+		"autocommit": "1",
+		// The driver asks for UTF-8 in the handshake too, but a server may ignore that.
+		"character_set_client":  "utf8mb4",
+		"character_set_results": "utf8mb4",
+		// Queries and views may depend on a collation that the server has chosen.
+		"collation_connection": "IF(@@character_set_connection = 'utf8mb4', @@collation_connection, 'utf8mb4_general_ci')",
 	}
 	mode, authority := "", ""
 	for name, values := range u.Query() {

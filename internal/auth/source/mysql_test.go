@@ -164,3 +164,19 @@ func TestMySQLDefaults(t *testing.T) {
 		t.Error(err)
 	}
 }
+
+// TestMySQLKeepsCollation: with another collation, this query would fail for all users.
+func TestMySQLKeepsCollation(t *testing.T) {
+	s := startMariaDB(t)
+	err := s.Exec(t.Context(), `USE mail;
+		CREATE TABLE people (name varchar(99)) CHARACTER SET utf8mb4 COLLATE utf8mb4_unicode_ci;
+		INSERT INTO people VALUES ('ann');
+		SET GLOBAL init_connect = 'SET NAMES utf8mb4 COLLATE utf8mb4_unicode_ci';`)
+	if err != nil {
+		t.Fatal(err)
+	}
+	source := newSQL(t, s.URL("mail", "starling", mariaPassword), "SELECT '' AS password FROM people WHERE name = CAST({user} AS CHAR)")
+	if _, err := source.Lookup(t.Context(), "ann"); err != nil {
+		t.Error(err)
+	}
+}
