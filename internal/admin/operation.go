@@ -41,7 +41,7 @@ type None struct{}
 func (s *Service) Do[Out any](ctx context.Context, o Operation[Out]) (Out, error) {
 	var out Out
 	if changesOneUser(o) && ctx.Err() != nil { // once begun, it would complete
-		return out, ctx.Err()
+		return out, context.Cause(ctx)
 	}
 	if s.server == nil {
 		ctx, bound, prepared := prepare(ctx, s, o, s.subjects.accountOf(o))
