@@ -12,7 +12,7 @@ import (
 
 // Release is the number of the release that this source is, or will become. Raise it with the first
 // change after a release.
-const Release = "0.19.0"
+const Release = "0.20.0"
 
 const (
 	module     = "github.com/starling-mail/starling"
