@@ -5,6 +5,7 @@ import (
 
 	"github.com/starling-mail/starling/imapserver"
 	"github.com/starling-mail/starling/internal/auth"
+	"github.com/starling-mail/starling/internal/testsupport/named"
 	"github.com/starling-mail/starling/mailbox"
 )
 
@@ -30,7 +31,7 @@ func TestLostEventOfDemotion(t *testing.T) {
 	h.change(mailbox.UserChange{Admin: new(true)})
 	login := h.shaped()
 	admin, phone := login(func(*auth.Login) {}), login(func(l *auth.Login) { l.Admin = false })
-	if err := h.store.UpdateUser(t.Context(), "alice", mailbox.UserChange{Admin: new(false)}); err != nil {
+	if err := h.store.UpdateUser(t.Context(), named.Account(t.Context(), h.store, "alice"), mailbox.UserChange{Admin: new(false)}); err != nil {
 		t.Fatal(err)
 	}
 	h.server.CompareUsers()

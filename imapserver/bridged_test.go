@@ -8,6 +8,7 @@ import (
 
 	"github.com/starling-mail/starling/imapserver"
 	"github.com/starling-mail/starling/internal/auth"
+	"github.com/starling-mail/starling/internal/testsupport/named"
 	"github.com/starling-mail/starling/mailbox"
 )
 
@@ -40,7 +41,7 @@ func TestBridgedLoginEnds(t *testing.T) {
 	scanner.ended("* BYE [EXPIRED] ")
 
 	// The event is lost.
-	if err := h.store.UpdateUser(t.Context(), "alice", mailbox.UserChange{RemoveAppPassword: new("tablet")}); err != nil {
+	if err := h.store.UpdateUser(t.Context(), named.Account(t.Context(), h.store, "alice"), mailbox.UserChange{RemoveAppPassword: new("tablet")}); err != nil {
 		t.Fatal(err)
 	}
 	h.server.CompareUsers()

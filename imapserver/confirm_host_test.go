@@ -20,6 +20,7 @@ import (
 	"github.com/starling-mail/starling/internal/mailstore/sharing"
 	"github.com/starling-mail/starling/internal/testsupport/fakes"
 	"github.com/starling-mail/starling/internal/testsupport/imaptest"
+	"github.com/starling-mail/starling/internal/testsupport/named"
 	"github.com/starling-mail/starling/internal/tracker"
 	"github.com/starling-mail/starling/mailbox"
 )
@@ -172,7 +173,7 @@ func (n *lateNode) setRights(owner, grantee string, rights mailbox.Rights) {
 }
 
 func (n *lateNode) update(user string, change mailbox.UserChange) {
-	n.must(n.admin.UpdateUser(n.t.Context(), user, change))
+	n.must(n.admin.UpdateUser(n.t.Context(), named.Account(n.t.Context(), n.admin, user), change))
 }
 
 // grants describes all rights in the store.

@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"github.com/starling-mail/starling/imapserver"
+	"github.com/starling-mail/starling/internal/testsupport/named"
 	"github.com/starling-mail/starling/mailbox"
 )
 
@@ -72,7 +73,9 @@ func rightsRevocations() []revocation {
 	leaveTeam := func(n *lateNode) {
 		n.must(n.admin.ChangeMembers(n.t.Context(), "$team", nil, []mailbox.AccountID{n.accounts["bob"]}))
 	}
-	remove := func(n *lateNode) { n.must(n.admin.RemoveUser(n.t.Context(), "bob")) }
+	remove := func(n *lateNode) {
+		n.must(n.admin.RemoveUser(n.t.Context(), named.Account(n.t.Context(), n.admin, "bob"), nil))
+	}
 	list := []revocation{
 		{name: "rights", give: giveRights("bob", mailbox.AllRights), revoke: giveRights("bob", 0)},
 		{name: "all rights but p", give: giveRights("bob", mailbox.AllRights), revoke: giveRights("bob", mailbox.RightPost)},
@@ -249,7 +252,9 @@ func TestByeNamesTheRevocation(t *testing.T) {
 	for want, revoke := range map[string]func(*lateNode){
 		"has a new name":       changeUser("bob", mailbox.UserChange{Name: new("bert")}),
 		"password was changed": changeUser("bob", mailbox.UserChange{Password: new("other")}),
-		"account was removed":  func(n *lateNode) { n.must(n.admin.RemoveUser(n.t.Context(), "bob")) },
+		"account was removed": func(n *lateNode) {
+			n.must(n.admin.RemoveUser(n.t.Context(), named.Account(n.t.Context(), n.admin, "bob"), nil))
+		},
 	} {
 		onLateNodes(t, func(t *testing.T, n *lateNode) {
 			c := n.login("bob x")

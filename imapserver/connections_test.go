@@ -15,13 +15,14 @@ import (
 
 	"github.com/starling-mail/starling/imapserver"
 	"github.com/starling-mail/starling/internal/auth"
+	"github.com/starling-mail/starling/internal/testsupport/named"
 	"github.com/starling-mail/starling/mailbox"
 )
 
 // change changes alice in the store, and passes the event to the server.
 func (h *host) change(c mailbox.UserChange) {
 	h.t.Helper()
-	if err := h.store.UpdateUser(h.t.Context(), "alice", c); err != nil {
+	if err := h.store.UpdateUser(h.t.Context(), named.Account(h.t.Context(), h.store, "alice"), c); err != nil {
 		h.t.Fatal(err)
 	}
 	h.server.OnEvents([]mailbox.Event{mailbox.UserChanged(&h.user, c.LogsOut())})
@@ -93,7 +94,7 @@ func TestDisabledAndRemoved(t *testing.T) {
 	h.change(mailbox.UserChange{Disabled: new(true)})
 	c.ended("* BYE [CONTACTADMIN] this account was disabled")
 	c = h.login(addr) // fakeAuth has no disabled users
-	if err := h.store.RemoveUser(t.Context(), "alice"); err != nil {
+	if err := h.store.RemoveUser(t.Context(), named.Account(t.Context(), h.store, "alice"), nil); err != nil {
 		t.Fatal(err)
 	}
 	h.server.OnEvents([]mailbox.Event{mailbox.UserChanged(&h.user, true)})
@@ -113,7 +114,7 @@ func TestCompareUsers(t *testing.T) {
 	c.idle()
 	h.server.CompareUsers()
 	c.done()
-	if err := h.store.UpdateUser(t.Context(), "alice", mailbox.UserChange{Password: new("new")}); err != nil {
+	if err := h.store.UpdateUser(t.Context(), named.Account(t.Context(), h.store, "alice"), mailbox.UserChange{Password: new("new")}); err != nil {
 		t.Fatal(err)
 	}
 	h.server.CompareUsers()
@@ -130,7 +131,7 @@ func TestCompareWithoutPassword(t *testing.T) {
 	foreign := login(func(l *auth.Login) { l.Method, l.OnBackend = auth.ByBackend, true })
 	h.server.CompareUsers()
 	local.ok("NOOP")
-	if err := h.store.RemoveUser(t.Context(), "alice"); err != nil {
+	if err := h.store.RemoveUser(t.Context(), named.Account(t.Context(), h.store, "alice"), nil); err != nil {
 		t.Fatal(err)
 	}
 	h.server.CompareUsers()
@@ -308,7 +309,7 @@ func TestAppPasswordRevoked(t *testing.T) {
 	clients["phone"].ended("* BYE [EXPIRED] this app password was revoked")
 	h.server.CompareUsers()
 	clients["tablet"].ok("NOOP")
-	if err := h.store.UpdateUser(t.Context(), "alice", mailbox.UserChange{RemoveAppPassword: new("tablet")}); err != nil {
+	if err := h.store.UpdateUser(t.Context(), named.Account(t.Context(), h.store, "alice"), mailbox.UserChange{RemoveAppPassword: new("tablet")}); err != nil {
 		t.Fatal(err)
 	}
 	h.server.CompareUsers()
@@ -321,7 +322,7 @@ func TestRenamed(t *testing.T) {
 	c := h.login(addr)
 	c.idle()
 	rename := mailbox.UserChange{Name: new("alicia"), Aliases: &[]string{"alice"}}
-	if err := h.store.UpdateUser(t.Context(), "alice", rename); err != nil {
+	if err := h.store.UpdateUser(t.Context(), named.Account(t.Context(), h.store, "alice"), rename); err != nil {
 		t.Fatal(err)
 	}
 	now := h.user
@@ -342,7 +343,7 @@ func TestAgent(t *testing.T) {
 	}
 	change := func(c mailbox.UserChange) {
 		t.Helper()
-		if err := h.store.UpdateUser(t.Context(), "bob", c); err != nil {
+		if err := h.store.UpdateUser(t.Context(), named.Account(t.Context(), h.store, "bob"), c); err != nil {
 			t.Fatal(err)
 		}
 		h.server.OnEvents(c.Events("bob", &bob))

@@ -14,6 +14,7 @@ import (
 	"github.com/starling-mail/starling/imapserver"
 	"github.com/starling-mail/starling/internal/auth"
 	"github.com/starling-mail/starling/internal/testsupport/fakes"
+	"github.com/starling-mail/starling/internal/testsupport/named"
 	"github.com/starling-mail/starling/mailbox"
 )
 
@@ -35,7 +36,7 @@ func (h *host) authenticated(certified bool) {
 	if err != nil {
 		h.t.Fatal(err)
 	}
-	if err := h.store.UpdateUser(h.t.Context(), "alice", mailbox.UserChange{Password: &hash}); err != nil {
+	if err := h.store.UpdateUser(h.t.Context(), named.Account(h.t.Context(), h.store, "alice"), mailbox.UserChange{Password: &hash}); err != nil {
 		h.t.Fatal(err)
 	}
 	logins := auth.New(auth.Options{Users: h.store, Names: names, Hasher: hasher, Throttle: auth.ThrottleOptions{Disabled: true}})

@@ -6,7 +6,6 @@ import (
 	"errors"
 	"fmt"
 	"net/netip"
-	"slices"
 	"strings"
 	"time"
 
@@ -125,7 +124,7 @@ func (a *app) testLogin(ctx context.Context, user, password string, remote netip
 		return nil, err
 	}
 	start := time.Now()
-	known, err := a.storedUser(r.User)
+	known, err := a.userNamed(r.User)
 	if err != nil {
 		return nil, err
 	}
@@ -203,7 +202,7 @@ type accountsHere struct{ app *app }
 
 // User implements source.Accounts.
 func (h accountsHere) User(_ context.Context, name string) (mailbox.User, error) {
-	u, err := h.app.storedUser(name)
+	u, err := h.app.userNamed(name)
 	if err != nil {
 		return mailbox.User{}, err
 	}
@@ -237,18 +236,9 @@ func (a *app) isPublic(name string) bool {
 	return state.Public
 }
 
-// storedUser returns the user with this name or alias in the store, or nil.
-func (a *app) storedUser(name string) (*admin.User, error) {
-	users, err := a.do(admin.ListUsers{})
-	if i := slices.IndexFunc(users, func(u admin.User) bool { return u.Name == name || slices.Contains(u.Aliases, name) }); i >= 0 {
-		return &users[i], err
-	}
-	return nil, err
-}
-
 // storedHash returns the hash of a user's password in the store without its lock, or "".
 func (a *app) storedHash(name string) (string, error) {
-	users, err := a.all(admin.ExportUsers{})
+	users, err := a.all(admin.ExportUsers{Named: name})
 	if err != nil {
 		return "", err
 	}

@@ -115,7 +115,7 @@ func vacantText(r admin.VacantRights) string {
 // userNamed returns the user with this login name or alias, or nil.
 func (a *app) userNamed(name string) (*admin.User, error) {
 	name = a.normalized(name)
-	users, err := a.do(admin.ListUsers{})
+	users, err := a.do(admin.ListUsers{Named: name})
 	for _, u := range users {
 		if u.Name == name || slices.Contains(u.Aliases, name) {
 			return &u, nil

@@ -149,14 +149,9 @@ Logins by administrators for a user do not count, and the users of backends are 
 			if err != nil {
 				return err
 			}
-			users, err := a.do(admin.ListUsers{})
+			users, err := a.usersNamed(names)
 			if err != nil {
 				return err
-			}
-			if len(names) > 0 {
-				if users, err = a.usersNamed(users, names); err != nil {
-					return err
-				}
 			}
 			slices.SortStableFunc(users, func(a, b admin.User) int { return b.LastLogin.At.Compare(a.LastLogin.At) })
 			list := mapped(users, func(u admin.User) userLogin { return userLogin{u.Name, u.LastLogin} })
@@ -168,8 +163,11 @@ Logins by administrators for a user do not count, and the users of backends are 
 	})
 }
 
-// usersNamed returns the users with these names or aliases.
-func (a *app) usersNamed(users []admin.User, names []string) (list []admin.User, err error) {
+// usersNamed returns the users with these names or aliases. Without any name, it returns all users.
+func (a *app) usersNamed(names []string) (list []admin.User, err error) {
+	if len(names) == 0 {
+		return a.do(admin.ListUsers{})
+	}
 	c, n, err := a.names()
 	if err != nil {
 		return nil, err
@@ -179,17 +177,20 @@ func (a *app) usersNamed(users []admin.User, names []string) (list []admin.User,
 		if err != nil {
 			return nil, err
 		}
-		i := slices.IndexFunc(users, func(u admin.User) bool { return u.Name == normal || slices.Contains(u.Aliases, normal) })
-		if i < 0 && c.Upstream(normal) >= 0 {
+		u, err := a.userNamed(normal)
+		if err != nil {
+			return nil, err
+		}
+		if u == nil && c.Upstream(normal) >= 0 {
 			return nil, fmt.Errorf(`%s is on a backend, so only the log has the logins; "imapd who" shows the current clients`, name)
 		}
-		if i < 0 && c.Store.Kind == config.StoreNone {
+		if u == nil && c.Store.Kind == config.StoreNone {
 			return nil, fmt.Errorf("%s: %s", name, node.NoUpstream)
 		}
-		if i < 0 {
+		if u == nil {
 			return nil, fmt.Errorf("no such user: %s", name)
 		}
-		list = append(list, users[i])
+		list = append(list, *u)
 	}
 	return list, nil
 }

@@ -7,6 +7,7 @@ import (
 	"testing"
 
 	"github.com/starling-mail/starling/internal/mailstore/sqlite"
+	"github.com/starling-mail/starling/internal/testsupport/named"
 	"github.com/starling-mail/starling/mailbox"
 )
 
@@ -21,7 +22,7 @@ func TestCommandsNameEndedAppPasswords(t *testing.T) {
 		t.Fatal(err)
 	}
 	phone := mailbox.AppPassword{Name: "Phone", Hash: "1", SelfService: true}
-	if err := errors.Join(store.UpdateUser(t.Context(), name, mailbox.UserChange{AddAppPassword: &phone}), store.Close()); err != nil {
+	if err := errors.Join(store.UpdateUser(t.Context(), named.Account(t.Context(), store, name), mailbox.UserChange{AddAppPassword: &phone}), store.Close()); err != nil {
 		t.Fatal(err)
 	}
 	passwd := []string{"user", "passwd", name, "--password-stdin", "-c", file}

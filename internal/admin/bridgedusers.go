@@ -42,13 +42,13 @@ func (s *Service) addBridgedUser(ctx context.Context, name string) error {
 	if strings.Contains(name, "*") {
 		return &mailbox.Error{Kind: mailbox.Cannot, Op: "add user " + name, Text: "this is a pattern: name one mailbox"}
 	}
-	u, err := s.Store.User(ctx, name)
+	u, err := s.directory().User(ctx, name)
 	if mailbox.KindOf(err) == mailbox.NonExistent {
-		_, err = s.Accounts.Add(ctx, auth.NewUser{Name: name})
+		_, err = s.addUser(ctx, auth.NewUser{Name: name})
 		if mailbox.KindOf(err) != mailbox.AlreadyExists {
 			return err
 		}
-		u, err = s.Store.User(ctx, name)
+		u, err = s.directory().User(ctx, name)
 	}
 	if err == nil && u.Name != name {
 		text := "this is an alias of " + u.Name +
@@ -70,7 +70,7 @@ func (s *Service) unprovenMailbox(ctx context.Context, name string) string {
 			return fmt.Sprintf("The password of %s does not work yet: %v. %s", name, failure, failure.Remedy())
 		}
 	}
-	_, err := s.Store.User(ctx, name)
+	_, err := s.directory().User(ctx, name)
 	switch {
 	case mailbox.KindOf(err) != mailbox.NonExistent:
 		return ""

@@ -164,7 +164,7 @@ func (s *Service) loginName(ctx context.Context, name string) (string, error) {
 	}
 	ctx, cancel := context.WithTimeout(ctx, aliasTimeout)
 	defer cancel()
-	u, err := s.Store.User(ctx, name)
+	u, err := s.directory().User(ctx, name)
 	switch {
 	case mailbox.KindOf(err) == mailbox.NonExistent: // a user of a backend, or one who was just removed
 		return name, nil
@@ -245,7 +245,7 @@ func (o CountLoggedOut) do(ctx context.Context, s *Service) (Ended, error) {
 	if err != nil || s.Sharing == nil {
 		return ended, err
 	}
-	u, err := s.Store.User(ctx, which.User)
+	u, err := s.directory().User(ctx, which.User)
 	if mailbox.KindOf(err) == mailbox.NonExistent {
 		return ended, nil // removed
 	}

@@ -42,7 +42,7 @@ func (w MailWork) each(ctx context.Context, s *Service, report func(MailReport))
 	if s.ParseKeys == nil {
 		return &mailbox.Error{Kind: mailbox.Cannot, Op: "find mail", Text: "there is no search here"}
 	}
-	query, err := s.ParseKeys(w.Keys, unbound(store))
+	query, err := s.ParseKeys(w.Keys, store)
 	if err != nil {
 		return err
 	}

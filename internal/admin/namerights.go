@@ -114,7 +114,7 @@ func (s *Service) revokeCopiedRights(ctx context.Context, from, to string) (revo
 			continue
 		}
 		if local != "" {
-			_, err = s.Store.User(ctx, g.To.Group)
+			_, err = s.directory().User(ctx, g.To.Group)
 			if err == nil {
 				continue
 			}

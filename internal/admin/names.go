@@ -21,7 +21,7 @@ func (s *Service) checkNewNames(ctx context.Context, names ...string) error {
 		if fault == nil {
 			continue
 		}
-		_, err = s.Store.User(ctx, name)
+		_, err = s.directory().User(ctx, name)
 		if mailbox.KindOf(err) == mailbox.NonExistent {
 			return &mailbox.Error{Kind: mailbox.Cannot, Op: "check name", Text: fault.Error()}
 		}

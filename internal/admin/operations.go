@@ -7,7 +7,7 @@ package admin
 // Programs and servers of the previous release know these requests. So change a route, a field or an
 // answer over two releases.
 var operations = []handler{
-	answers[ListUsers]("GET /v1/users", ""),
+	answers[ListUsers]("GET /v1/users?named={named}", ""),
 	answers[NewUser]("POST /v1/users", "user add"),
 	answers[SetPassword]("PUT /v1/users/{user}/password", "user passwd"),
 	answers[SetPasswordHash]("PUT /v1/users/{user}/hash", "user passwd"),
@@ -28,7 +28,7 @@ var operations = []handler{
 	answers[ResumeDevices]("POST /v1/users/{user}/devices/resume", "user device resume"),
 	answers[RemoveDevice]("DELETE /v1/users/{user}/devices/{id}", "user device remove"),
 	answers[ImportUsers]("POST /v1/users/import", "user import"),
-	lists[ExportUsers]("POST /v1/users/export", "user export"),
+	lists[ExportUsers]("POST /v1/users/export?named={named}", "user export"),
 	answers[RenameUser]("POST /v1/users/{user}/rename", "user rename"),
 	answers[RenameDomain]("POST /v1/users/{user}/rename-domain", "user rename"),
 	answers[RemoveUser]("DELETE /v1/users/{user}", "user remove"),

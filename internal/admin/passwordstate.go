@@ -82,7 +82,7 @@ func (s *Service) checkRemoval(ctx context.Context, name string) error {
 	if err != nil {
 		return err
 	}
-	u, err := s.Store.User(ctx, name)
+	u, err := s.directory().User(ctx, name)
 	switch {
 	case mailbox.KindOf(err) == mailbox.NonExistent:
 		return nil // the removal reports this, and an alias too

@@ -70,6 +70,6 @@ func (conditionalStore) AddUser(context.Context, mailbox.User) (mailbox.User, er
 	return mailbox.User{}, errConflict
 }
 
-func (s conditionalStore) UpdateUser(ctx context.Context, name string, c mailbox.UserChange) error {
-	return s.UserStore.UpdateUser(ctx, name, withPrecondition(c, s.check))
+func (s conditionalStore) UpdateUser(ctx context.Context, account mailbox.AccountID, c mailbox.UserChange) error {
+	return s.UserStore.UpdateUser(ctx, account, withPrecondition(c, s.check))
 }

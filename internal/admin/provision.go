@@ -166,7 +166,7 @@ func (p Provisioner) on(ctx context.Context, t Target, change func(mailbox.User)
 }
 
 func (p Provisioner) hasLostName(ctx context.Context, u mailbox.User) bool {
-	now, err := p.s.Store.User(ctx, u.Name)
+	now, err := p.s.directory().User(ctx, u.Name)
 	return err == nil && (now.Account != u.Account || now.Name != u.Name)
 }
 
@@ -210,7 +210,7 @@ func (p Provisioner) Remove(ctx context.Context, t Target) error {
 // shards. It returns missing, unless that fails.
 func (p Provisioner) completeRemoval(ctx context.Context, t Target, missing error) error {
 	name, _ := p.s.Names.Normalize(t.User) // find has checked the name
-	err := p.s.Store.RemoveUserIf(ctx, name, func(mailbox.User) error { return missing })
+	err := p.s.Store.FinishRemoval(ctx, name)
 	if mailbox.KindOf(err) == mailbox.Unavailable {
 		return err
 	}

@@ -87,9 +87,14 @@ func (s *conflictingStore) User(ctx context.Context, name string) (mailbox.User,
 	return s.Store.User(ctx, name)
 }
 
-func (s *conflictingStore) UpdateUser(ctx context.Context, name string, c mailbox.UserChange) error {
+func (s *conflictingStore) UserByAccount(ctx context.Context, account mailbox.AccountID) (mailbox.User, error) {
 	s.count()
-	return s.Store.UpdateUser(ctx, name, c)
+	return s.Store.UserByAccount(ctx, account)
+}
+
+func (s *conflictingStore) UpdateUser(ctx context.Context, account mailbox.AccountID, c mailbox.UserChange) error {
+	s.count()
+	return s.Store.UpdateUser(ctx, account, c)
 }
 
 func (s *conflictingStore) WriteUsers(ctx context.Context, list []mailbox.UserWrite, boxes []mailstore.NewMailbox) error {
@@ -97,9 +102,9 @@ func (s *conflictingStore) WriteUsers(ctx context.Context, list []mailbox.UserWr
 	return s.Store.WriteUsers(ctx, list, boxes)
 }
 
-func (s *conflictingStore) RemoveUserIf(ctx context.Context, name string, check func(mailbox.User) error) error {
+func (s *conflictingStore) RemoveUser(ctx context.Context, account mailbox.AccountID, check func(mailbox.User) error) error {
 	s.count()
-	return s.Store.RemoveUserIf(ctx, name, check)
+	return s.Store.RemoveUser(ctx, account, check)
 }
 
 // TestLateRequests lets the name lose its user before each single step of each change.

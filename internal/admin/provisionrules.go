@@ -46,7 +46,7 @@ func (p Provisioner) find(ctx context.Context, typed string) (mailbox.User, erro
 	if err := checkUnprotected(mailbox.User{Name: name}); err != nil {
 		return mailbox.User{}, err
 	}
-	u, err := p.s.Store.User(ctx, name)
+	u, err := p.s.directory().User(ctx, name)
 	switch {
 	case mailbox.KindOf(err) == mailbox.NonExistent:
 		route := p.s.loginRoute(name)
@@ -168,7 +168,7 @@ func (p Provisioner) checkUntaken(ctx context.Context, u mailbox.User, name stri
 	if err := checkUnprotected(mailbox.User{Name: name}); err != nil {
 		return err
 	}
-	holder, err := p.s.Store.User(ctx, name)
+	holder, err := p.s.directory().User(ctx, name)
 	switch {
 	case mailbox.KindOf(err) == mailbox.NonExistent:
 		return nil

@@ -66,7 +66,6 @@ func (s *Service) restoreFromBackup(ctx context.Context, w MailWork, report func
 type restorer struct {
 	work     MailWork
 	from, to mailstore.Store
-	users    []mailbox.User // of the store to; nil until they are needed
 
 	// The user of the last report, and the copies that this user has. If they cannot be found out,
 	// failed is set.

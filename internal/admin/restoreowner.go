@@ -24,16 +24,9 @@ func (r *restorer) successor(ctx context.Context, old mailbox.User) (mailbox.Use
 	if found && named.Account == old.Account {
 		return named, nil
 	}
-	if r.users == nil {
-		r.users, err = r.to.UserList(ctx)
-		if err != nil {
-			return mailbox.User{}, err
-		}
-	}
-	for _, u := range r.users {
-		if u.Account == old.Account { // renamed
-			return u, nil
-		}
+	renamed, err := r.to.UserByAccount(ctx, old.Account)
+	if mailbox.KindOf(err) != mailbox.NonExistent {
+		return renamed, err
 	}
 	if !found {
 		const text = `the user was removed, or is only in this copy: use "imapd user restore --from"`

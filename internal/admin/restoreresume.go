@@ -59,7 +59,7 @@ func (r *userRestorer) begin(ctx context.Context, name, folder string) error {
 		return nil
 	}
 	r.new.Password = r.old.Password
-	if err := r.to.UpdateUser(ctx, name, mailbox.UserChange{Password: &r.old.Password}); err != nil {
+	if err := r.to.UpdateUser(ctx, r.new.Account, mailbox.UserChange{Password: &r.old.Password}); err != nil {
 		return r.errIncomplete(err)
 	}
 	return nil
@@ -114,7 +114,7 @@ func (r *userRestorer) finish(ctx context.Context) error {
 		return err
 	}
 	r.new.Disabled = r.old.Disabled
-	if err := r.to.UpdateUser(ctx, r.new.Name, mailbox.UserChange{Disabled: &r.old.Disabled}); err != nil {
+	if err := r.to.UpdateUser(ctx, r.new.Account, mailbox.UserChange{Disabled: &r.old.Disabled}); err != nil {
 		return err
 	}
 	return r.setMark(ctx, nil)
@@ -130,7 +130,7 @@ func (r *userRestorer) abort(ctx context.Context, cause error) error {
 		// A restore that has continued this one may still be running, or have ended.
 		mark, err := markIn(ctx, r.to, r.new.Account)
 		if mark != nil && !mark.Resumed {
-			return errors.Join(cause, r.to.RemoveUser(ctx, r.new.Name), r.setMark(ctx, nil))
+			return errors.Join(cause, r.to.RemoveUser(ctx, r.new.Account, nil), r.setMark(ctx, nil))
 		}
 		if mark == nil {
 			return errors.Join(cause, err)

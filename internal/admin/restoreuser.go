@@ -93,7 +93,7 @@ func (o RestoreUserFrom) do(ctx context.Context, s *Service) (_ User, err error)
 	for _, line := range omissionsOf(backup) {
 		r.damage.Add(line)
 	}
-	restored, err := findAccount(ctx, s.binding.store, r.new.Name, r.new.Account) // it may have been renamed
+	restored, err := findAccount(ctx, s.Store, r.new.Name, r.new.Account) // it may have been renamed
 	if err != nil {
 		return User{}, err
 	}
@@ -124,7 +124,7 @@ func (r *userRestorer) addUser(ctx context.Context, name, password string) (err 
 // run restores everything but the user. Each step can be repeated after an interruption.
 func (r *userRestorer) run(ctx context.Context) error {
 	for _, p := range r.old.AppPasswords {
-		if err := r.to.UpdateUser(ctx, r.new.Name, mailbox.UserChange{AddAppPassword: &p}); err != nil {
+		if err := r.to.UpdateUser(ctx, r.new.Account, mailbox.UserChange{AddAppPassword: &p}); err != nil {
 			return err
 		}
 	}

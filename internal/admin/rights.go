@@ -86,7 +86,7 @@ func (o EffectiveRights) do(ctx context.Context, s *Service) (string, error) {
 	if err != nil {
 		return "", err
 	}
-	acl, err := s.Store.ACL(ctx)
+	acl, err := s.Store.RightsOf(ctx, who.Account, []mailbox.ID{box.ID})
 	if err != nil {
 		return "", err
 	}
@@ -256,7 +256,7 @@ func (o CreateShared) do(ctx context.Context, s *Service) (None, error) {
 	if err := s.checkNewNames(ctx, keeper); err != nil {
 		return None{}, err
 	}
-	u, err := s.Store.User(ctx, keeper)
+	u, err := s.directory().User(ctx, keeper)
 	if mailbox.KindOf(err) == mailbox.NonExistent {
 		u, err = s.Store.AddUser(ctx, mailbox.User{Name: keeper}, nil)
 	}

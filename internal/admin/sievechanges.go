@@ -78,7 +78,7 @@ func (o FindOwner) do(ctx context.Context, s *Service) (Owner, error) {
 	if err != nil {
 		return Owner{}, nil // nobody can have it
 	}
-	u, err := s.Store.User(ctx, name)
+	u, err := s.directory().User(ctx, name)
 	if mailbox.KindOf(err) == mailbox.NonExistent {
 		return Owner{}, nil
 	}

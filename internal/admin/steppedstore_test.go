@@ -38,16 +38,16 @@ func (s *steppedStore) AddUser(ctx context.Context, u mailbox.User, boxes []mail
 	return out, err
 }
 
-func (s *steppedStore) UpdateUser(ctx context.Context, name string, c mailbox.UserChange) error {
-	return s.commit(ctx, func() error { return s.Store.UpdateUser(ctx, name, c) })
+func (s *steppedStore) UpdateUser(ctx context.Context, account mailbox.AccountID, c mailbox.UserChange) error {
+	return s.commit(ctx, func() error { return s.Store.UpdateUser(ctx, account, c) })
 }
 
 func (s *steppedStore) WriteUsers(ctx context.Context, list []mailbox.UserWrite, boxes []mailstore.NewMailbox) error {
 	return s.commit(ctx, func() error { return s.Store.WriteUsers(ctx, list, boxes) })
 }
 
-func (s *steppedStore) RemoveUserIf(ctx context.Context, name string, check precondition) error {
-	return s.commit(ctx, func() error { return s.Store.RemoveUserIf(ctx, name, check) })
+func (s *steppedStore) RemoveUser(ctx context.Context, account mailbox.AccountID, check precondition) error {
+	return s.commit(ctx, func() error { return s.Store.RemoveUser(ctx, account, check) })
 }
 
 func (s *steppedStore) RestoreUser(ctx context.Context, account mailbox.AccountID, name string) (out mailbox.User, err error) {

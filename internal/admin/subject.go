@@ -44,7 +44,7 @@ func (c *Subjects) note(operation any, account mailbox.AccountID) {
 		return
 	}
 	switch operation.(type) {
-	case RemoveUser, RenameUser: // the command has freed the name itself, and a search for the account would read all users
+	case RemoveUser, RenameUser: // the command has freed the name itself
 		c.accounts.Delete(subjectOf(operation))
 	default:
 		c.accounts.LoadOrStore(subjectOf(operation), account)
@@ -107,8 +107,7 @@ func prepare[O any](ctx context.Context, s *Service, o O, account mailbox.Accoun
 
 // subjectAccount returns the account of the operation's subject, or zero if it has not found one.
 func (s *Service) subjectAccount() mailbox.AccountID {
-	account, _ := s.binding.accountOf(s.binding.subject)
-	return account
+	return s.binding.subjectAccount()
 }
 
 // accountIn returns the account in a header, or zero.

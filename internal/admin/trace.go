@@ -43,7 +43,7 @@ func (o Trace) each(ctx context.Context, s *Service, report func(tracing.Line)) 
 	spec.Network, _ = which.Network() // selection has checked it
 	if which.User != "" {
 		spec.Names = []string{which.User}
-		u, err := s.Store.User(ctx, which.User)
+		u, err := s.directory().User(ctx, which.User)
 		if err == nil { // users of backends are not in the store
 			spec.Names = append(spec.Names, u.Aliases...)
 		}

@@ -223,7 +223,7 @@ func (o ReportUser) do(ctx context.Context, s *Service) (UserReport, error) {
 		return UserReport{}, err
 	}
 	var aliases []string
-	if u, err := s.Store.User(ctx, name); err == nil { // it does not know the users of backends
+	if u, err := s.directory().User(ctx, name); err == nil { // it does not know the users of backends
 		name, aliases = u.Name, u.Aliases
 	}
 	if o.Check {

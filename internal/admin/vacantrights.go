@@ -29,7 +29,7 @@ func (ListVacantRights) do(ctx context.Context, s *Service) ([]VacantRights, err
 		if !toName || g.OwnerName == "" || g.Rights&mailbox.AllRights == 0 {
 			continue
 		}
-		_, err := s.Store.User(ctx, g.To.Group)
+		_, err := s.directory().User(ctx, g.To.Group)
 		if mailbox.KindOf(err) == mailbox.NonExistent {
 			vacant[g.Owner] = append(vacant[g.Owner], g)
 		} else if err != nil {
@@ -68,7 +68,7 @@ func (s *Service) revokeVacantRights(ctx context.Context, name string) error {
 		return err
 	}
 	for _, g := range grants {
-		_, err := s.Store.User(ctx, name)
+		_, err := s.directory().User(ctx, name)
 		if mailbox.KindOf(err) == mailbox.NonExistent {
 			err = s.revoke(ctx, g)
 		}

@@ -115,7 +115,7 @@ func (a *Authenticator) useAppPassword(ctx context.Context, r request, u mailbox
 	}
 	if a.o.Used != nil && time.Since(p.Used) >= useEvery {
 		now := time.Now().UTC().Truncate(time.Second)
-		a.o.Used(u.Name, mailbox.AppPasswordUse{Hash: p.Hash, At: now, Address: r.remote.Unmap()})
+		a.o.Used(u, mailbox.AppPasswordUse{Hash: p.Hash, At: now, Address: r.remote.Unmap()})
 	}
 	return nil
 }

@@ -19,9 +19,9 @@ func TestAppPasswords(t *testing.T) {
 	var s *testServer
 	s = newTestServer(t, func(o *Options) {
 		o.Throttle.Disabled = true
-		o.Used = func(user string, use mailbox.AppPasswordUse) {
+		o.Used = func(u mailbox.User, use mailbox.AppPasswordUse) {
 			uses = append(uses, use)
-			if err := s.store.UpdateUser(t.Context(), user, mailbox.UserChange{UseAppPassword: &use}); err != nil {
+			if err := s.store.UpdateUser(t.Context(), u.Account, mailbox.UserChange{UseAppPassword: &use}); err != nil {
 				t.Error(err)
 			}
 		}
@@ -36,9 +36,6 @@ func TestAppPasswords(t *testing.T) {
 	}
 	phone := add(mailbox.AppPassword{Name: " Phone "})
 	printer := add(mailbox.AppPassword{Name: "Printer", Protocols: []string{ProtocolSMTP}, From: []netip.Prefix{netip.MustParsePrefix("198.51.100.7/24")}})
-	if list, err := s.List(t.Context()); err != nil || len(list) != 1 || list[0].Password != "" || len(list[0].AppPasswords) > 0 {
-		t.Errorf("the list of users has hashes: %+v, %v", list, err)
-	}
 	office := netip.MustParseAddr("::ffff:198.51.100.9")
 	for _, c := range []struct {
 		what     string
@@ -198,7 +195,7 @@ func TestAppPasswordWithSlash(t *testing.T) {
 	s := newTestServer(t, func(o *Options) { o.Throttle.Disabled = true })
 	password, hash := AppPasswordFrom("some secret")
 	old := mailbox.AppPassword{Name: "Laptop/Mutt", Hash: hash}
-	if err := s.store.UpdateUser(t.Context(), s.alice.Name, mailbox.UserChange{AddAppPassword: &old}); err != nil {
+	if err := s.store.UpdateUser(t.Context(), s.alice.Account, mailbox.UserChange{AddAppPassword: &old}); err != nil {
 		t.Fatal(err)
 	}
 	if err := s.login(t, password); err != nil {

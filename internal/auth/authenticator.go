@@ -68,7 +68,7 @@ type Options struct {
 	AdminLogin bool
 	// Used records the use of a user's app password. It must return immediately. If it is nil, uses
 	// are not recorded.
-	Used func(user string, use mailbox.AppPasswordUse)
+	Used func(u mailbox.User, use mailbox.AppPasswordUse)
 	// Sources verify the passwords of users who have none in the store; nil if there are none.
 	Sources Sources
 	// IsPublic reports whether the account with this name has public mailboxes and no password. No

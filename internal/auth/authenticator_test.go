@@ -50,6 +50,21 @@ func (f *fakeStore) find(name string) (mailbox.User, error) {
 	return mailbox.User{}, &mailbox.Error{Kind: mailbox.NonExistent, Op: "user"}
 }
 
+func (f *fakeStore) UserByAccount(_ context.Context, account mailbox.AccountID) (mailbox.User, error) {
+	f.mu.Lock()
+	defer f.mu.Unlock()
+	return f.findAccount(account)
+}
+
+func (f *fakeStore) findAccount(account mailbox.AccountID) (mailbox.User, error) {
+	for _, u := range f.users {
+		if u.Account == account {
+			return u, nil
+		}
+	}
+	return mailbox.User{}, &mailbox.Error{Kind: mailbox.NonExistent, Op: "user"}
+}
+
 func (f *fakeStore) UserList(context.Context) (list []mailbox.User, err error) {
 	for _, u := range f.users {
 		list = append(list, u)
@@ -69,10 +84,14 @@ func (f *fakeStore) AddUser(_ context.Context, u mailbox.User) (mailbox.User, er
 	return u, nil
 }
 
-func (f *fakeStore) UpdateUser(_ context.Context, name string, c mailbox.UserChange) error {
+func (f *fakeStore) UpdateUser(_ context.Context, account mailbox.AccountID, c mailbox.UserChange) error {
 	f.mu.Lock()
 	defer f.mu.Unlock()
-	u := f.users[name]
+	u, err := f.findAccount(account)
+	if err != nil {
+		return err
+	}
+	name := u.Name
 	c.Apply(&u)
 	if slices.Contains(u.Aliases, u.Name) {
 		return &mailbox.Error{Kind: mailbox.AlreadyExists, Op: "change user"}
@@ -82,7 +101,7 @@ func (f *fakeStore) UpdateUser(_ context.Context, name string, c mailbox.UserCha
 	return nil
 }
 
-func (f *fakeStore) RemoveUser(_ context.Context, name string) error {
+func (f *fakeStore) remove(name string) error {
 	f.mu.Lock()
 	defer f.mu.Unlock()
 	if _, ok := f.users[name]; !ok {

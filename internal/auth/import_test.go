@@ -14,11 +14,13 @@ import (
 func (f *fakeStore) WriteUsers(ctx context.Context, list []mailbox.UserWrite) error {
 	for _, w := range list {
 		if w.New {
-			if _, err := f.AddUser(ctx, mailbox.User{Name: w.Name}); err != nil {
+			added, err := f.AddUser(ctx, mailbox.User{Name: w.Name})
+			if err != nil {
 				return err
 			}
+			w.Account = added.Account
 		}
-		if err := f.UpdateUser(ctx, w.Name, w.Change); err != nil {
+		if err := f.UpdateUser(ctx, w.Account, w.Change); err != nil {
 			return err
 		}
 	}

@@ -33,7 +33,7 @@ func TestPasswordsThatCannotBeSet(t *testing.T) {
 		if err != nil {
 			t.Fatal(err)
 		}
-		s.store.UpdateUser(t.Context(), s.alice.Name, mailbox.UserChange{Password: &hash})
+		s.store.UpdateUser(t.Context(), s.alice.Account, mailbox.UserChange{Password: &hash})
 		if err := s.login(t, password); !errors.Is(err, ErrCredentials) {
 			t.Errorf("%d bytes: %v", len(password), err)
 		}

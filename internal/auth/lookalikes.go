@@ -32,7 +32,7 @@ func (s *Service) distinct(ctx context.Context, user string, names []string) err
 			return badName(fmt.Sprintf("%s mixes letters of several scripts, so it may look like another name", name))
 		}
 		for _, twin := range lookalikes(name) {
-			u, err := s.store.User(ctx, twin)
+			u, err := s.directory.User(ctx, twin)
 			switch {
 			case err == nil && u.Name != user:
 				return badName(fmt.Sprintf("%s looks like the existing name %s, with letters of another script", name, twin))

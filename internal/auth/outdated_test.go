@@ -21,7 +21,7 @@ func TestLoginsThatTheCacheMustNotDecide(t *testing.T) {
 		{"password", func(s *testServer) error { return s.SetPassword(t.Context(), "root", "other") }, false, false},
 		{"lock", func(s *testServer) error { return s.Lock(t.Context(), "root") }, false, false},
 		{"disable", func(s *testServer) error { return s.Disable(t.Context(), "root") }, false, false},
-		{"removal", func(s *testServer) error { return s.Remove(t.Context(), "root") }, false, false},
+		{"removal", func(s *testServer) error { return s.store.remove("root@example.org") }, false, false},
 		{"alias", func(s *testServer) error { return s.SetAliases(t.Context(), "root", nil) }, false, false},
 		{"role", func(s *testServer) error { return s.update(t.Context(), "root", mailbox.UserChange{Admin: new(false)}) }, false, true},
 	} {

@@ -14,7 +14,7 @@ func TestPrepareKeepsToItsPurpose(t *testing.T) {
 	if mailbox.KindOf(err) != mailbox.AlreadyExists {
 		t.Errorf("adding a present user: got %v", err)
 	}
-	succeed(t, s.Remove(t.Context(), "alice"))
+	succeed(t, s.store.remove("alice@example.org"))
 	_, err = s.Prepare(t.Context(), ListedUser{Name: "alice"}, s.alice)
 	if mailbox.KindOf(err) != mailbox.NonExistent {
 		t.Errorf("changing a removed user: got %v", err)

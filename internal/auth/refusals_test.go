@@ -4,6 +4,7 @@ import (
 	"bytes"
 	"testing"
 
+	"github.com/starling-mail/starling/internal/testsupport/named"
 	"github.com/starling-mail/starling/mailbox"
 )
 
@@ -19,7 +20,7 @@ func TestRefusals(t *testing.T) {
 	fail("al", "wrong")
 	fail("nobody", "wrong")
 	fail("al", "wrong too")
-	if err := s.store.UpdateUser(t.Context(), "alice@example.org", mailbox.UserChange{Disabled: new(true)}); err != nil {
+	if err := s.store.UpdateUser(t.Context(), named.Account(t.Context(), s.store, "alice@example.org"), mailbox.UserChange{Disabled: new(true)}); err != nil {
 		t.Fatal(err)
 	}
 	s.ForgetAll()

@@ -49,7 +49,7 @@ func (s *Service) Rename(ctx context.Context, name, to string, keep bool) (Renam
 	if keep {
 		c.Aliases = new(append(slices.Clone(u.Aliases), u.Name))
 	}
-	return r, s.store.UpdateUser(ctx, u.Name, c)
+	return r, s.store.UpdateUser(ctx, u.Account, c)
 }
 
 // RenameDomain replaces a domain in the names and aliases of all users, and returns the names that
@@ -94,7 +94,8 @@ func (s *Service) RenameDomain(ctx context.Context, from, to string, keep, dry b
 			}
 		}
 		if len(names) > 0 {
-			writes = append(writes, mailbox.UserWrite{Name: u.Name, Change: change})
+			change.If = new(stillNamed(u.Name)) // the new names are made from the old ones
+			writes = append(writes, mailbox.UserWrite{Account: u.Account, Change: change})
 			renamed = append(renamed, names...)
 		}
 	}
@@ -114,6 +115,16 @@ func (s *Service) RenameDomain(ctx context.Context, from, to string, keep, dry b
 		}
 	}
 	return renamed, nil
+}
+
+// stillNamed returns a precondition that refuses a user who was renamed.
+func stillNamed(name string) func(mailbox.User) error {
+	return func(u mailbox.User) error {
+		if u.Name != name {
+			return &mailbox.Error{Kind: mailbox.NonExistent, Op: "rename user", Text: name + " was renamed meanwhile"}
+		}
+		return nil
+	}
 }
 
 // domain returns the normalised form of a domain with "@" before it.

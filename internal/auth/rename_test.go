@@ -16,6 +16,7 @@ func TestRenameDomainAgain(t *testing.T) {
 		{Name: "done@new.example", Aliases: []string{"done@old.example"}},
 		{Name: "left@old.example", Aliases: []string{"left@new.example", "sales@old.example"}},
 	} {
+		u.Account = mailbox.NewAccountID()
 		s.store.users[u.Name] = u
 	}
 	check := func(keep bool, want []string, aliases ...string) {

@@ -93,7 +93,7 @@ func TestRenewForeign(t *testing.T) {
 	a := New(Options{Users: s.store, Names: newTestNames(t), Hasher: s.Authenticator.o.Hasher, Renew: s.store.RenewPassword, Throttle: ThrottleOptions{Disabled: true}})
 	s.Authenticator = a
 	for _, foreign := range []string{"{SSHA}MksjCghFoI9OBpvue+eoak/lfYlsv4I3", "{BLF-CRYPT}$2y$05$aqbxscDz1wpTKZibNWrnVertHgUTNXnuXTHw.I5f4b/AV5WxlgyGK"} {
-		if err := s.store.UpdateUser(t.Context(), s.alice.Name, mailbox.UserChange{Password: &foreign}); err != nil {
+		if err := s.store.UpdateUser(t.Context(), s.alice.Account, mailbox.UserChange{Password: &foreign}); err != nil {
 			t.Fatal(err)
 		}
 		a.ForgetAll()

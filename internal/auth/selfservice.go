@@ -65,5 +65,5 @@ func (s *Service) setSecret(ctx context.Context, name string, secret Secret, has
 	if err != nil {
 		return err
 	}
-	return s.store.UpdateUser(ctx, u.Name, mailbox.UserChange{Password: &hash, RemoveSelfService: ends})
+	return s.store.UpdateUser(ctx, u.Account, mailbox.UserChange{Password: &hash, RemoveSelfService: ends})
 }

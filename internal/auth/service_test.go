@@ -66,16 +66,9 @@ func TestAdministration(t *testing.T) {
 	if got := s.store.users["alice@example.org"].Aliases; !slices.Equal(got, []string{"lis@example.org"}) {
 		t.Errorf("aliases %q", got)
 	}
-	list, err := s.List(ctx)
-	if must(err); len(list) != 1 || list[0].Password != "" {
-		t.Errorf("%+v", list)
-	}
-	if err := s.Remove(ctx, "lis"); mailbox.KindOf(err) != mailbox.NonExistent {
-		t.Errorf("removed by alias: %v", err)
-	}
-	must(s.Remove(ctx, "Alice"))
+	must(s.store.remove("alice@example.org"))
 	for name, err := range map[string]error{
-		"passwd": s.SetPassword(ctx, "alice", "x"), "disable": s.Disable(ctx, "alice"), "remove": s.Remove(ctx, "alice"),
+		"passwd": s.SetPassword(ctx, "alice", "x"), "disable": s.Disable(ctx, "alice"),
 	} {
 		if mailbox.KindOf(err) != mailbox.NonExistent {
 			t.Errorf("%s of nobody: %v", name, err)

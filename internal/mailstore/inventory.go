@@ -9,6 +9,9 @@ import (
 // An Inventory describes all accounts with a few queries, for commands that list all users. The results
 // may lack accounts, such as one that moves between shards, so ask for a missing one alone.
 type Inventory interface {
+	// UserCount returns the number of users.
+	UserCount(ctx context.Context) (int64, error)
+
 	// QuotaList returns the results of Quota, with Kept.
 	QuotaList(ctx context.Context) (map[mailbox.AccountID]mailbox.Quota, error)
 

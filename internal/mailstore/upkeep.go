@@ -30,6 +30,10 @@ type Operation interface {
 	// commit, which frees former names. Only a store with shards has such work, and then reads all users.
 	SettleUsers(ctx context.Context) error
 
+	// FinishRemoval completes an interrupted removal of a user with this name, which frees the name. Only a
+	// store with shards has such work.
+	FinishRemoval(ctx context.Context, name string) error
+
 	// Erase removes the text of deleted mail from the store's files now, and not in the background.
 	// It describes what remains.
 	Erase(ctx context.Context) (remains []string, err error)

@@ -59,7 +59,7 @@ func (s *Server) removeConsoleLogins(ctx context.Context, user string) error {
 	u, err := s.local.User(ctx, user)
 	if err == nil && len(u.ConsoleLogins) > 0 {
 		none := func([]mailbox.ConsoleLogin) []mailbox.ConsoleLogin { return nil }
-		err = s.local.UpdateUser(ctx, u.Name, mailbox.UserChange{ConsoleLogins: &none})
+		err = s.local.UpdateUser(ctx, u.Account, mailbox.UserChange{ConsoleLogins: &none})
 	}
 	if mailbox.KindOf(err) == mailbox.NonExistent {
 		return nil

@@ -6,6 +6,7 @@ import (
 	"testing"
 
 	"github.com/starling-mail/starling/internal/admin"
+	"github.com/starling-mail/starling/internal/testsupport/named"
 	"github.com/starling-mail/starling/mailbox"
 )
 
@@ -39,7 +40,7 @@ func TestConsoleLoginOfEarlierVersion(t *testing.T) {
 	strip := func(old []mailbox.ConsoleLogin) []mailbox.ConsoleLogin {
 		return []mailbox.ConsoleLogin{{Key: old[0].Key, Began: old[0].Began, Used: old[0].Used}}
 	}
-	p.must(p.local.UpdateUser(t.Context(), "ada@example.org", mailbox.UserChange{ConsoleLogins: &strip}))
+	p.must(p.local.UpdateUser(t.Context(), named.Account(t.Context(), p.local, "ada@example.org"), mailbox.UserChange{ConsoleLogins: &strip}))
 	if !browser.loggedIn() {
 		t.Error("the login has ended without a change")
 	}

@@ -133,14 +133,14 @@ func newAppPasswordUses(store mailstore.Users, log zerolog.Logger) *appPasswordU
 }
 
 // record begins to write a use, and returns immediately.
-func (w *appPasswordUses) record(user string, use mailbox.AppPasswordUse) {
+func (w *appPasswordUses) record(u mailbox.User, use mailbox.AppPasswordUse) {
 	w.mu.Lock()
 	defer w.mu.Unlock()
 	if w.pending[use.Hash] {
 		return
 	}
 	started := w.writing.TryGo(func() error {
-		w.write(user, use)
+		w.write(u, use)
 		return nil
 	})
 	if started {
@@ -148,12 +148,12 @@ func (w *appPasswordUses) record(user string, use mailbox.AppPasswordUse) {
 	}
 }
 
-func (w *appPasswordUses) write(user string, use mailbox.AppPasswordUse) {
+func (w *appPasswordUses) write(u mailbox.User, use mailbox.AppPasswordUse) {
 	ctx, cancel := context.WithTimeout(context.Background(), recordTimeout)
 	defer cancel()
-	err := w.store.UpdateUser(ctx, user, mailbox.UserChange{UseAppPassword: &use})
+	err := w.store.UpdateUser(ctx, u.Account, mailbox.UserChange{UseAppPassword: &use})
 	if err != nil {
-		w.log.Warn().Err(err).Str("user", user).Msg("the last use of an app password cannot be recorded")
+		w.log.Warn().Err(err).Str("user", u.Name).Msg("the last use of an app password cannot be recorded")
 	}
 	w.mu.Lock()
 	defer w.mu.Unlock()

@@ -26,7 +26,7 @@ type recordingUsers struct {
 	batches []int
 }
 
-func (r *recordingUsers) UpdateUser(context.Context, string, mailbox.UserChange) error {
+func (r *recordingUsers) UpdateUser(context.Context, mailbox.AccountID, mailbox.UserChange) error {
 	r.updates.Add(1)
 	<-r.release
 	return nil
@@ -41,8 +41,8 @@ func (r *recordingUsers) RecordLogins(_ context.Context, logins map[string]mailb
 func TestSimultaneousUsesOfAppPassword(t *testing.T) {
 	store := &recordingUsers{release: make(chan struct{})}
 	uses := newAppPasswordUses(store, zerolog.Nop())
-	uses.record("ada", mailbox.AppPasswordUse{Hash: "phone"})
-	uses.record("ada", mailbox.AppPasswordUse{Hash: "phone"})
+	uses.record(mailbox.User{Name: "ada"}, mailbox.AppPasswordUse{Hash: "phone"})
+	uses.record(mailbox.User{Name: "ada"}, mailbox.AppPasswordUse{Hash: "phone"})
 	close(store.release)
 	uses.wait()
 	if got := store.updates.Load(); got != 1 {

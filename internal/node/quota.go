@@ -58,15 +58,14 @@ func quotaNotice(c *config.Config) (*quota.Notice, error) {
 }
 
 func (n *Node) sendQuotaNotice(ctx context.Context, notice *quota.Notice, e mailbox.Event, source string) error {
-	users, err := n.local.UserList(ctx)
+	u, err := n.local.UserByAccount(ctx, e.Account)
+	if mailbox.KindOf(err) == mailbox.NonExistent {
+		return nil
+	}
 	if err != nil {
 		return err
 	}
-	i := slices.IndexFunc(users, func(u mailbox.User) bool { return u.Account == e.Account })
-	if i < 0 {
-		return nil
-	}
-	name := users[i].Name
+	name := u.Name
 	b, err := notice.Message(name, *e.Warning, time.Now(), fmt.Sprintf("%s%d", source, e.Seq))
 	if err != nil {
 		return err

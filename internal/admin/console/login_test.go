@@ -13,6 +13,7 @@ import (
 	"github.com/starling-mail/starling/internal/auth"
 	"github.com/starling-mail/starling/internal/mailstore"
 	"github.com/starling-mail/starling/internal/mailstore/memory"
+	"github.com/starling-mail/starling/internal/testsupport/named"
 	"github.com/starling-mail/starling/mailbox"
 )
 
@@ -157,7 +158,7 @@ func TestLateForms(t *testing.T) {
 func TestRightsEnd(t *testing.T) {
 	s := newSite(t, nil)
 	b := newBrowser(t, s).logIn(root, rootPassword).get("/users").sees(ada)
-	if err := s.store.UpdateUser(t.Context(), root, mailbox.UserChange{Admin: new(false)}); err != nil {
+	if err := s.store.UpdateUser(t.Context(), named.Account(t.Context(), s.store, root), mailbox.UserChange{Admin: new(false)}); err != nil {
 		t.Fatal(err)
 	}
 	b.get("/users").has(http.StatusForbidden).misses(ada)
@@ -167,7 +168,7 @@ func TestRightsEnd(t *testing.T) {
 func (s *site) endLogins(t *testing.T, user string) {
 	t.Helper()
 	none := func([]mailbox.ConsoleLogin) []mailbox.ConsoleLogin { return nil }
-	if err := s.store.UpdateUser(t.Context(), user, mailbox.UserChange{ConsoleLogins: &none}); err != nil {
+	if err := s.store.UpdateUser(t.Context(), named.Account(t.Context(), s.store, user), mailbox.UserChange{ConsoleLogins: &none}); err != nil {
 		t.Fatal(err)
 	}
 }
@@ -200,7 +201,7 @@ func TestNodes(t *testing.T) {
 // A fullStore cannot be written, because its disk is full.
 type fullStore struct{ mailstore.Store }
 
-func (fullStore) UpdateUser(context.Context, string, mailbox.UserChange) error {
+func (fullStore) UpdateUser(context.Context, mailbox.AccountID, mailbox.UserChange) error {
 	return &mailbox.Error{Kind: mailbox.Unavailable, Op: "change user", Text: "the disk is full"}
 }
 

@@ -60,7 +60,7 @@ type logins struct {
 // A userStore keeps the logins in the records of their users; see mailstore.Users.
 type userStore interface {
 	User(ctx context.Context, name string) (mailbox.User, error)
-	UpdateUser(ctx context.Context, name string, change mailbox.UserChange) error
+	UpdateUser(ctx context.Context, account mailbox.AccountID, change mailbox.UserChange) error
 }
 
 // An operator is the userStore for Options.Operator.
@@ -78,7 +78,7 @@ func (o *operator) User(_ context.Context, name string) (mailbox.User, error) {
 	return o.user, nil
 }
 
-func (o *operator) UpdateUser(_ context.Context, _ string, change mailbox.UserChange) error {
+func (o *operator) UpdateUser(_ context.Context, _ mailbox.AccountID, change mailbox.UserChange) error {
 	o.mu.Lock()
 	defer o.mu.Unlock()
 	o.user.ConsoleLogins = (*change.ConsoleLogins)(o.user.ConsoleLogins)
@@ -109,7 +109,7 @@ func (l *logins) add(ctx context.Context, u mailbox.User, name string, source ma
 		slices.SortFunc(list, func(a, b mailbox.ConsoleLogin) int { return a.Used.Compare(b.Used) })
 		return append(list[max(0, len(list)+1-l.perUser):], added)
 	}
-	if err := l.users.UpdateUser(ctx, u.Name, mailbox.UserChange{ConsoleLogins: &add}); err != nil {
+	if err := l.users.UpdateUser(ctx, u.Account, mailbox.UserChange{ConsoleLogins: &add}); err != nil {
 		l.log.Warn().Err(err).Str("user", u.Name).Msg("a login to the console holds only on this node, because it cannot be stored")
 		l.mu.Lock()
 		defer l.mu.Unlock()
@@ -127,7 +127,7 @@ func (l *logins) change(ctx context.Context, u mailbox.User, change loginChange)
 		delete(l.unsaved, u.Account)
 	}
 	l.mu.Unlock()
-	return l.users.UpdateUser(ctx, u.Name, mailbox.UserChange{ConsoleLogins: &change})
+	return l.users.UpdateUser(ctx, u.Account, mailbox.UserChange{ConsoleLogins: &change})
 }
 
 func (l *logins) expired(n mailbox.ConsoleLogin) bool {

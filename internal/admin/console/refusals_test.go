@@ -6,6 +6,7 @@ import (
 	"time"
 
 	"github.com/starling-mail/starling/internal/auth"
+	"github.com/starling-mail/starling/internal/testsupport/named"
 	"github.com/starling-mail/starling/mailbox"
 )
 
@@ -33,7 +34,7 @@ func TestRefusals(t *testing.T) {
 		{mailbox.UserChange{Password: new(mailbox.LockMark + "hash")}, "The user is locked"},
 		{mailbox.UserChange{Disabled: new(true)}, "The user is disabled."},
 	} {
-		if err := s.store.UpdateUser(t.Context(), ada, c.change); err != nil {
+		if err := s.store.UpdateUser(t.Context(), named.Account(t.Context(), s.store, ada), c.change); err != nil {
 			t.Fatal(err)
 		}
 		b.get("/user?name=" + ada).sees(c.want)

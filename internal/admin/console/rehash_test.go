@@ -8,6 +8,7 @@ import (
 	"github.com/starling-mail/starling/internal/auth"
 	"github.com/starling-mail/starling/internal/mailstore"
 	"github.com/starling-mail/starling/internal/mailstore/memory"
+	"github.com/starling-mail/starling/internal/testsupport/named"
 	"github.com/starling-mail/starling/mailbox"
 )
 
@@ -50,7 +51,7 @@ func (s *rehashSite) hash(password string) string {
 }
 
 func (s *rehashSite) setPassword(password string) {
-	s.must(s.store.UpdateUser(s.Context(), "ada", mailbox.UserChange{Password: new(s.hash(password))}))
+	s.must(s.store.UpdateUser(s.Context(), named.Account(s.Context(), s.store, "ada"), mailbox.UserChange{Password: new(s.hash(password))}))
 }
 
 // rehash logs in at a node with a higher cost.

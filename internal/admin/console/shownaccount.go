@@ -5,7 +5,6 @@ import (
 	"encoding/hex"
 	"slices"
 
-	"github.com/starling-mail/starling/internal/admin"
 	"github.com/starling-mail/starling/mailbox"
 )
 
@@ -29,15 +28,15 @@ func (v *request) checkAccount(name string) error {
 	case err == nil && u.Name == name:
 		return nil
 	}
-	users, err := v.do(admin.ListUsers{})
+	account, _ := mailbox.ParseAccountID(shown) // nobody has the zero account
+	u, err = v.o.Admin.Store.UserByAccount(v.r.Context(), account)
+	if mailbox.KindOf(err) == mailbox.NonExistent {
+		return refuse(mailbox.NonExistent, "the user "+name+" no longer exists"+unchanged)
+	}
 	if err != nil {
 		return err
 	}
-	i := slices.IndexFunc(users, func(u admin.User) bool { return u.Account.String() == shown })
-	if i < 0 {
-		return refuse(mailbox.NonExistent, "the user "+name+" no longer exists"+unchanged)
-	}
-	return refuse(mailbox.InUse, "the user "+name+" was renamed to "+users[i].Name+unchanged)
+	return refuse(mailbox.InUse, "the user "+name+" was renamed to "+u.Name+unchanged)
 }
 
 // checkOwnAccount returns an error if a form of "My account" was shown to another user, who has used the

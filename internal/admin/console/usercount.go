@@ -11,8 +11,8 @@ import (
 // countEvery is the age of a userCount at which the users are counted again.
 const countEvery = time.Minute
 
-// A userCount remembers the number of users. Counting reads all of them, which is too much work for
-// a page that asks every two seconds.
+// A userCount remembers the number of users. The database scans an index to count them, which is
+// too much work for a page that asks every two seconds.
 type userCount struct {
 	mu    sync.Mutex
 	at    time.Time
@@ -25,10 +25,10 @@ func (c *userCount) get(ctx context.Context, s *admin.Service) (int64, error) {
 	if !c.at.IsZero() && time.Since(c.at) < countEvery {
 		return c.users, nil
 	}
-	list, err := s.Do(ctx, admin.ListUsers{})
+	users, err := s.Store.UserCount(ctx)
 	if err != nil {
 		return 0, err
 	}
-	c.at, c.users = time.Now(), int64(len(list))
+	c.at, c.users = time.Now(), users
 	return c.users, nil
 }

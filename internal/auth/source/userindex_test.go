@@ -28,7 +28,7 @@ func TestPackedUsersAreComplete(t *testing.T) {
 		Fault:        errors.New("a fault"),
 	}
 	for field, value := range reflect.ValueOf(full).Fields() {
-		if value.IsZero() {
+		if value.IsZero() && field.Name != "Account" { // only imports have an account
 			t.Errorf("the test sets no %s", field.Name)
 		}
 	}

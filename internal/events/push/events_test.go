@@ -8,6 +8,7 @@ import (
 	"github.com/emersion/go-imap/v2"
 
 	"github.com/starling-mail/starling/internal/events/newmail"
+	"github.com/starling-mail/starling/internal/testsupport/named"
 	"github.com/starling-mail/starling/mailbox"
 )
 
@@ -32,17 +33,17 @@ func TestDevicesFollowTheirUser(t *testing.T) {
 		w.after(time.Second, deviceToken, "1")
 
 		w.arrive("two") // the password changes while the notice waits, and the event is late
-		w.must(w.store.UpdateUser(w.Context(), "lovelace", mailbox.UserChange{Password: new("new")}))
+		w.must(w.store.UpdateUser(w.Context(), named.Account(w.Context(), w.store, "lovelace"), mailbox.UserChange{Password: new("new")}))
 		w.after(time.Second, deviceToken, "1")
 		w.change(mailbox.UserChange{Password: new("new")})
 		w.change(mailbox.UserChange{Password: new("dearer")})
 		w.hasDevices(1)
 
 		late := []mailbox.Event{mailbox.UserChanged(&w.user, true)}
-		w.must(w.store.UpdateUser(w.Context(), "lovelace", mailbox.UserChange{Name: new("king")}))
+		w.must(w.store.UpdateUser(w.Context(), named.Account(w.Context(), w.store, "lovelace"), mailbox.UserChange{Name: new("king")}))
 		w.must(w.Handle(w.Context(), w.reader(), w.user.Account, late))
 		w.hasDevices(1)
-		w.must(w.store.RemoveUser(w.Context(), "king"))
+		w.must(w.store.RemoveUser(w.Context(), named.Account(w.Context(), w.store, "king"), nil))
 		w.must(w.Handle(w.Context(), w.reader(), w.user.Account, late))
 		w.hasDevices(0)
 	})

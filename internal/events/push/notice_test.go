@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"github.com/starling-mail/starling/e2e/phone"
+	"github.com/starling-mail/starling/internal/testsupport/named"
 	"github.com/starling-mail/starling/mailbox"
 )
 
@@ -119,7 +120,7 @@ func TestNameOfAnotherUser(t *testing.T) {
 	inWorld(t, func(w *world) {
 		w.ntfy("t", "")
 		c := mailbox.UserChange{Name: new("lovelace")}
-		w.must(w.store.UpdateUser(w.Context(), "ada", c))
+		w.must(w.store.UpdateUser(w.Context(), named.Account(w.Context(), w.store, "ada"), c))
 		_, err := w.store.AddUser(w.Context(), mailbox.User{Name: "ada"}, nil)
 		w.must(err)
 		w.arrive("one")

@@ -26,6 +26,7 @@ import (
 	"github.com/starling-mail/starling/internal/format/message"
 	"github.com/starling-mail/starling/internal/mailstore"
 	"github.com/starling-mail/starling/internal/mailstore/memory"
+	"github.com/starling-mail/starling/internal/testsupport/named"
 	"github.com/starling-mail/starling/mailbox"
 )
 
@@ -215,7 +216,7 @@ func (w *world) hasDevices(count int) {
 func (w *world) change(c mailbox.UserChange) {
 	w.Helper()
 	was := w.user.Name
-	w.must(w.store.UpdateUser(w.Context(), was, c))
+	w.must(w.store.UpdateUser(w.Context(), named.Account(w.Context(), w.store, was), c))
 	c.Apply(&w.user)
 	w.must(w.Handle(w.Context(), w.reader(), w.user.Account, c.Events(was, &w.user)))
 }

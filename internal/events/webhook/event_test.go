@@ -1,6 +1,7 @@
 package webhook
 
 import (
+	"cmp"
 	"context"
 	"encoding/json"
 	"reflect"
@@ -31,9 +32,14 @@ type fakeStore struct {
 	during        func() // called within List
 }
 
-func (s *fakeStore) UserList(context.Context) ([]mailbox.User, error) {
+func (s *fakeStore) UserByAccount(_ context.Context, account mailbox.AccountID) (mailbox.User, error) {
 	s.users2++
-	return s.users, s.err
+	for _, u := range s.users {
+		if u.Account == account {
+			return u, s.err
+		}
+	}
+	return mailbox.User{}, cmp.Or(s.err, error(&mailbox.Error{Kind: mailbox.NonExistent, Op: "test"}))
 }
 
 func (s *fakeStore) List(_ context.Context, account mailbox.AccountID) (list []mailstore.Info, err error) {

@@ -84,17 +84,14 @@ func (n *Names) UserName(ctx context.Context, id mailbox.AccountID) (string, err
 	if ok {
 		return name, nil
 	}
-	list, err := n.store.UserList(ctx)
-	if err != nil {
+	u, err := n.store.UserByAccount(ctx, id)
+	if err != nil && mailbox.KindOf(err) != mailbox.NonExistent {
 		return "", err
 	}
 	n.mu.Lock()
 	defer n.mu.Unlock()
-	for _, u := range list {
-		n.users[u.Account] = u.Name
-	}
-	if _, ok := n.users[id]; !ok {
-		n.users[id] = ""
+	if _, ok := n.users[id]; !ok { // otherwise an event has brought a newer name
+		n.users[id] = u.Name
 	}
 	return n.users[id], nil
 }

@@ -28,6 +28,7 @@ import (
 	"github.com/starling-mail/starling/internal/mailstore/postgres"
 	"github.com/starling-mail/starling/internal/mailstore/sqlite"
 	"github.com/starling-mail/starling/internal/mailstore/storetest"
+	"github.com/starling-mail/starling/internal/testsupport/named"
 	"github.com/starling-mail/starling/mailbox"
 )
 
@@ -192,7 +193,7 @@ func (l *ledger) misuse(open func() (mailstore.Store, error)) {
 		return
 	}
 	must(l.t, err)
-	if err := s.RemoveUser(ctx, user); mailbox.KindOf(err) != mailbox.NonExistent {
+	if err := s.RemoveUser(ctx, named.Account(ctx, s, user), nil); mailbox.KindOf(err) != mailbox.NonExistent {
 		must(l.t, err)
 	}
 	must(l.t, s.Check(ctx, mailstore.CheckOptions{Repair: true}, func(mailstore.Finding) {}))

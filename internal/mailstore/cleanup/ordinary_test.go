@@ -48,7 +48,7 @@ func (l *ledger) addPurged(s mailstore.Store) {
 	defer draft.Discard()
 	_, err = s.Append(ctx, inbox.ID, []mailstore.Incoming{{Draft: draft}})
 	must(l.t, err)
-	must(l.t, s.RemoveUser(ctx, u.Name))
+	must(l.t, s.RemoveUser(ctx, u.Account, nil))
 }
 
 // purge checks that a store accepts mail, and frees the space of purged mail.

@@ -14,6 +14,7 @@ import (
 	"github.com/emersion/go-imap/v2"
 
 	"github.com/starling-mail/starling/internal/mailstore"
+	"github.com/starling-mail/starling/internal/testsupport/named"
 	"github.com/starling-mail/starling/mailbox"
 )
 
@@ -155,7 +156,7 @@ func TestSeed(t *testing.T) {
 			if err := a.Page(t.Context(), boxes[0], span(1, 1<<32-1), ^mailstore.Fields(0), 1000, &p); err != nil {
 				t.Fatal(err)
 			}
-			if err := a.RemoveUser(t.Context(), "ada"); err != nil {
+			if err := a.RemoveUser(t.Context(), named.Account(t.Context(), a, "ada"), nil); err != nil {
 				t.Fatal(err)
 			}
 			all = fmt.Sprintf("%+v %+v %+v", users, list, p)

@@ -12,6 +12,7 @@ import (
 
 	"github.com/starling-mail/starling/internal/mailstore"
 	"github.com/starling-mail/starling/internal/mailstore/records"
+	"github.com/starling-mail/starling/internal/testsupport/named"
 	"github.com/starling-mail/starling/mailbox"
 )
 
@@ -108,7 +109,7 @@ func TestBatchWithExceptions(t *testing.T) {
 		err = other.SetQuota(t.Context(), full.Account, &mailbox.QuotaLimits{Storage: -1, Messages: 1})
 	}
 	if err == nil {
-		err = other.RemoveUser(t.Context(), "user2")
+		err = other.RemoveUser(t.Context(), named.Account(t.Context(), other, "user2"), nil)
 	}
 	if err != nil {
 		t.Fatal(err)

@@ -13,6 +13,7 @@ import (
 	"github.com/starling-mail/starling/internal/mailstore"
 	"github.com/starling-mail/starling/internal/mailstore/blob"
 	"github.com/starling-mail/starling/internal/mailstore/cleanup"
+	"github.com/starling-mail/starling/internal/testsupport/named"
 	"github.com/starling-mail/starling/mailbox"
 )
 
@@ -199,7 +200,7 @@ func TestPieces(t *testing.T) {
 	if _, err := s.Append(t.Context(), b.ID, list); err != nil {
 		t.Fatal(err)
 	}
-	if err := s.RemoveUser(t.Context(), "ada"); err != nil {
+	if err := s.RemoveUser(t.Context(), named.Account(t.Context(), s, "ada"), nil); err != nil {
 		t.Fatal(err)
 	}
 	if err := s.Maintain(t.Context()); err != nil {

@@ -17,6 +17,7 @@ import (
 
 	"github.com/starling-mail/starling/internal/mailstore"
 	"github.com/starling-mail/starling/internal/mailstore/blob"
+	"github.com/starling-mail/starling/internal/testsupport/named"
 	"github.com/starling-mail/starling/mailbox"
 )
 
@@ -61,7 +62,7 @@ func populate(t testing.TB, s *Store) (mailbox.AccountID, mailbox.ID) {
 	if err := s.Delete(ctx, a, "gone"); err != nil {
 		t.Fatal(err)
 	}
-	if err := s.RemoveUser(ctx, "bob"); err != nil {
+	if err := s.RemoveUser(ctx, named.Account(ctx, s, "bob"), nil); err != nil {
 		t.Fatal(err)
 	}
 	return a, inbox
@@ -362,7 +363,7 @@ func TestCheckOnline(t *testing.T) {
 				if _, err := s.AddUser(ctx, mailbox.User{Name: name}, nil); err != nil && ctx.Err() == nil {
 					t.Error(err)
 				}
-				if err := s.RemoveUser(context.Background(), name); err != nil && ctx.Err() == nil {
+				if err := s.RemoveUser(context.Background(), named.Account(context.Background(), s, name), nil); err != nil && ctx.Err() == nil {
 					t.Error(err)
 				}
 			}

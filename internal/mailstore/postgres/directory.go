@@ -214,6 +214,12 @@ func (d Directory) Forget(ctx context.Context, account mailbox.AccountID) error 
 	return d.s.exec(ctx, "remove user", remove, account[:])
 }
 
+// Shards returns the names of the shards that have accounts.
+func (d Directory) Shards(ctx context.Context) (names []string, err error) {
+	err = d.s.rows(ctx, "read directory", `SELECT DISTINCT shard FROM directory ORDER BY shard`, records.Column(&names))
+	return names, err
+}
+
 // An Entry is a Place with all names of its user, sorted.
 type Entry struct {
 	Place

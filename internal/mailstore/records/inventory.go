@@ -7,6 +7,12 @@ import (
 	"github.com/starling-mail/starling/mailbox"
 )
 
+// UserCount implements mailstore.Inventory.
+func (s *Store) UserCount(ctx context.Context) (n int64, err error) {
+	err = s.rows(ctx, "count users", `SELECT count(*) FROM users`, Into(&n))
+	return n, err
+}
+
 // MailboxList implements mailstore.Inventory.
 func (s *Store) MailboxList(ctx context.Context) (map[mailbox.AccountID][]mailstore.MailboxSummary, error) {
 	const query = `SELECT a.id, m.id, m.name, m.messages, i.box IS NULL

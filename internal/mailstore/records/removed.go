@@ -19,30 +19,6 @@ func RemovedID(id mailbox.AccountID) []byte { return append(id[:], removedMask..
 
 const opRemove = "remove user"
 
-// RemoveUser implements mailstore.Users.
-func (s *Store) RemoveUser(ctx context.Context, name string) error {
-	return s.RemoveUserIf(ctx, name, nil)
-}
-
-// RemoveUserIf implements mailstore.Users.
-func (s *Store) RemoveUserIf(ctx context.Context, name string, check func(mailbox.User) error) error {
-	return s.remove(ctx, func(t Tx) (mailbox.User, error) {
-		u, err := lockNamed(t, opRemove, name)
-		if err != nil || check == nil {
-			return u, err
-		}
-		return u, check(u)
-	})
-}
-
-// RemoveAccount removes the user of the account with this ID. Unlike RemoveUser, it cannot remove
-// the wrong user if the name now belongs to another one.
-func (s *Store) RemoveAccount(ctx context.Context, account mailbox.AccountID) error {
-	return s.remove(ctx, func(t Tx) (mailbox.User, error) {
-		return lockUser(t, opRemove, `u.account = (SELECT account FROM accounts WHERE id = $1)`, account[:])
-	})
-}
-
 const mailboxesOf = `SELECT m.id, m.name FROM mailboxes m
 	WHERE m.account = (SELECT account FROM accounts WHERE id = $1)
 	ORDER BY m.id FOR UPDATE`
@@ -56,10 +32,13 @@ func lockMailboxes(t Tx, kind mailbox.EventKind, account mailbox.AccountID, id [
 	return list, err
 }
 
-// remove removes the user that find returns and locks.
-func (s *Store) remove(ctx context.Context, find func(Tx) (mailbox.User, error)) error {
+// RemoveUser implements mailstore.Users.
+func (s *Store) RemoveUser(ctx context.Context, account mailbox.AccountID, check func(mailbox.User) error) error {
 	return s.db.Write(ctx, opRemove, mailbox.AccountID{}, func(t Tx) error {
-		u, err := find(t)
+		u, err := lockUser(t, opRemove, ofAccount, account[:])
+		if err == nil && check != nil {
+			err = check(u)
+		}
 		if err != nil {
 			return err
 		}

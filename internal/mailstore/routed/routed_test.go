@@ -13,6 +13,7 @@ import (
 	"github.com/starling-mail/starling/internal/mailstore/memory"
 	"github.com/starling-mail/starling/internal/mailstore/routed"
 	"github.com/starling-mail/starling/internal/mailstore/storetest"
+	"github.com/starling-mail/starling/internal/testsupport/named"
 	"github.com/starling-mail/starling/mailbox"
 )
 
@@ -186,7 +187,7 @@ func TestEmpty(t *testing.T) {
 	if _, err := s.Receive(t.Context(), strings.NewReader("x"), 1); mailbox.KindOf(err) != mailbox.Cannot {
 		t.Error(err)
 	}
-	for _, err := range []error{s.UpdateUser(t.Context(), "bob", mailbox.UserChange{}), s.RemoveUser(t.Context(), "bob")} {
+	for _, err := range []error{s.UpdateUser(t.Context(), named.Account(t.Context(), s, "bob"), mailbox.UserChange{}), s.RemoveUser(t.Context(), named.Account(t.Context(), s, "bob"), nil)} {
 		if mailbox.KindOf(err) != mailbox.NonExistent {
 			t.Error(err)
 		}

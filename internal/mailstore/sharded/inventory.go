@@ -8,6 +8,16 @@ import (
 	"github.com/starling-mail/starling/mailbox"
 )
 
+// UserCount implements mailstore.Inventory.
+func (s *Store) UserCount(ctx context.Context) (sum int64, err error) {
+	err = s.each("count users", func(p *postgres.Store) error {
+		n, err := p.UserCount(ctx)
+		sum += n
+		return err
+	})
+	return sum, err
+}
+
 // QuotaList implements mailstore.Inventory.
 func (s *Store) QuotaList(ctx context.Context) (map[mailbox.AccountID]mailbox.Quota, error) {
 	return fromAllShards(s, "list quotas", func(p *postgres.Store) (map[mailbox.AccountID]mailbox.Quota, error) {

@@ -46,15 +46,11 @@ func (s *Store) watchMissing(ctx context.Context) {
 	}
 }
 
-func (s *Store) findMissing(ctx context.Context) (names []string, err error) {
-	entries, err := s.directory().Entries(ctx)
-	for _, e := range entries {
-		configured := slices.ContainsFunc(s.shards, func(sh *shard) bool { return sh.Name == e.Shard })
-		if !configured && !slices.Contains(names, e.Shard) {
-			names = append(names, e.Shard)
-		}
-	}
-	return names, err
+func (s *Store) findMissing(ctx context.Context) ([]string, error) {
+	names, err := s.directory().Shards(ctx)
+	return slices.DeleteFunc(names, func(name string) bool {
+		return slices.ContainsFunc(s.shards, func(sh *shard) bool { return sh.Name == name })
+	}), err
 }
 
 var (

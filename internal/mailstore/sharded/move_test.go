@@ -69,7 +69,7 @@ func TestMove(t *testing.T) {
 	if err != nil || b.UIDValidity <= inbox.UIDValidity {
 		t.Errorf("another mailbox: %+v %v", b, err)
 	}
-	if err := other.RemoveUser(t.Context(), want.user.Name); err != nil {
+	if err := other.RemoveUser(t.Context(), want.user.Account, nil); err != nil {
 		t.Error(err)
 	}
 	maintain(t, s)
@@ -113,7 +113,7 @@ func TestMoveRefused(t *testing.T) {
 		t.Fatal(err)
 	}
 	same(t, "after a failed move", take(t, s, "ada"), want)
-	wantKind(t, "removing a user during a move", s.RemoveUser(t.Context(), want.user.Name), mailbox.InUse)
+	wantKind(t, "removing a user during a move", s.RemoveUser(t.Context(), want.user.Account, nil), mailbox.InUse)
 
 	// A faulty copy is detected and made again.
 	s.interrupt = func(step string) error {

@@ -127,7 +127,7 @@ func furnish(t testing.TB, s *Store, name string) mailbox.AccountID {
 	must(err)
 	i := slices.IndexFunc(users, func(u mailbox.User) bool { return u.Account == account })
 	// User names cannot be changed, so the wanted name becomes an alias.
-	must(s.UpdateUser(ctx, users[i].Name, mailbox.UserChange{Password: new("hash"), Admin: new(true), Aliases: &[]string{name, name + "-too"}}))
+	must(s.UpdateUser(ctx, users[i].Account, mailbox.UserChange{Password: new("hash"), Admin: new(true), Aliases: &[]string{name, name + "-too"}}))
 	must(s.SetQuota(ctx, account, &mailbox.QuotaLimits{Storage: 50_000_000, Messages: -1}))
 	created := func(name string, use ...imap.MailboxAttr) mailbox.ID {
 		t.Helper()

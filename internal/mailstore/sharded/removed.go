@@ -47,7 +47,7 @@ func (s *Store) RestoreUser(ctx context.Context, account mailbox.AccountID, name
 	if err != nil {
 		return u, err
 	}
-	if err := s.finishRemoval(ctx, name); err != nil {
+	if err := s.FinishRemoval(ctx, name); err != nil {
 		return u, err
 	}
 	d := s.directory()
@@ -86,7 +86,7 @@ func (s *Store) confirmUser(ctx context.Context, u mailbox.User) (mailbox.User, 
 	if len(aliases) < len(u.Aliases) {
 		u.Aliases = aliases
 		err := s.on(ctx, "confirm user", u.Account, func(store *postgres.Store) error {
-			return store.UpdateUser(ctx, u.Name, mailbox.UserChange{Aliases: &aliases})
+			return store.UpdateUser(ctx, u.Account, mailbox.UserChange{Aliases: &aliases})
 		})
 		if err != nil {
 			return u, err

@@ -5,6 +5,7 @@ import (
 
 	"github.com/starling-mail/starling/internal/mailstore"
 	"github.com/starling-mail/starling/internal/mailstore/postgres"
+	"github.com/starling-mail/starling/internal/testsupport/named"
 	"github.com/starling-mail/starling/mailbox"
 )
 
@@ -14,9 +15,13 @@ func TestUnfinishedRename(t *testing.T) {
 	s := open(t, Options{Shards: shards(t, 2)})
 	ctx := t.Context()
 	for name, change := range map[string]func(name string) error{
-		"ada": func(name string) error { return s.UpdateUser(ctx, name, mailbox.UserChange{Disabled: new(true)}) },
-		"bob": func(name string) error { return s.UpdateUser(ctx, name, mailbox.UserChange{Name: new("robert")}) },
-		"eve": func(name string) error { return s.RemoveUser(ctx, name) },
+		"ada": func(name string) error {
+			return s.UpdateUser(ctx, named.Account(ctx, s, name), mailbox.UserChange{Disabled: new(true)})
+		},
+		"bob": func(name string) error {
+			return s.UpdateUser(ctx, named.Account(ctx, s, name), mailbox.UserChange{Name: new("robert")})
+		},
+		"eve": func(name string) error { return s.RemoveUser(ctx, named.Account(ctx, s, name), nil) },
 	} {
 		u, err := s.AddUser(ctx, mailbox.User{Name: name, Aliases: []string{name + "-alias"}}, nil)
 		if err != nil {
@@ -34,7 +39,7 @@ func TestUnfinishedRename(t *testing.T) {
 		if err != nil {
 			t.Fatal(err)
 		}
-		if err := sh.store.Load().UpdateUser(ctx, name, mailbox.UserChange{Name: &renamed}); err != nil {
+		if err := sh.store.Load().UpdateUser(ctx, named.Account(ctx, sh.store.Load(), name), mailbox.UserChange{Name: &renamed}); err != nil {
 			t.Fatal(err)
 		}
 		wantKind(t, "changed by an alias", change(name+"-alias"), mailbox.NonExistent)
@@ -78,7 +83,9 @@ func TestSettleUsers(t *testing.T) {
 				u, err := s.AddUser(ctx, mailbox.User{Name: name, Aliases: []string{name + "-alias"}}, nil)
 				must(err)
 				must(s.directory().Claim(ctx, u.Account, []string{name + "2"}))
-				must(s.on(ctx, "test", u.Account, func(store *postgres.Store) error { return store.UpdateUser(ctx, name, change) }))
+				must(s.on(ctx, "test", u.Account, func(store *postgres.Store) error {
+					return store.UpdateUser(ctx, named.Account(ctx, store, name), change)
+				}))
 			}
 			added := postgres.Place{Account: mailbox.NewAccountID(), UserName: "eve", Shard: "a"}
 			_, err := s.directory().Add(ctx, added, nil)
@@ -113,7 +120,7 @@ func TestSettleUserKeepsLaterAliases(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	if err := s.UpdateUser(ctx, "eve", mailbox.UserChange{Aliases: &[]string{"new"}}); err != nil {
+	if err := s.UpdateUser(ctx, named.Account(ctx, s, "eve"), mailbox.UserChange{Aliases: &[]string{"new"}}); err != nil {
 		t.Fatal(err)
 	}
 	var unconfirmed postgres.Entry
@@ -136,7 +143,7 @@ func TestMoveFollowsRename(t *testing.T) {
 			return nil
 		}
 		s.interrupt = nil
-		if err := s.UpdateUser(t.Context(), oldName, mailbox.UserChange{Name: new("smith")}); err != nil {
+		if err := s.UpdateUser(t.Context(), named.Account(t.Context(), s, oldName), mailbox.UserChange{Name: new("smith")}); err != nil {
 			return err
 		}
 		s.shards[0].Closed = true

@@ -15,6 +15,7 @@ import (
 
 	"github.com/starling-mail/starling/internal/mailstore"
 	"github.com/starling-mail/starling/internal/mailstore/postgres"
+	"github.com/starling-mail/starling/internal/testsupport/named"
 	"github.com/starling-mail/starling/internal/testsupport/testwait"
 	"github.com/starling-mail/starling/mailbox"
 )
@@ -269,7 +270,7 @@ func TestUnfinishedUsers(t *testing.T) {
 	if f := check(t, s); len(f) > 0 {
 		t.Errorf("check: %q", f)
 	}
-	if err := s.UpdateUser(ctx, "bob", mailbox.UserChange{Aliases: &[]string{"robert"}}); err != nil {
+	if err := s.UpdateUser(ctx, named.Account(ctx, s, "bob"), mailbox.UserChange{Aliases: &[]string{"robert"}}); err != nil {
 		t.Error(err)
 	}
 	if u, err := s.User(ctx, "robert"); err != nil || u.Account != p.Account {
@@ -292,10 +293,10 @@ func TestUnfinishedUsers(t *testing.T) {
 	if err := d.Remove(ctx, again.Account); err != nil {
 		t.Fatal(err)
 	}
-	if err := s.RemoveUser(ctx, "ada"); err != nil {
+	if err := s.RemoveUser(ctx, again.Account, nil); err != nil {
 		t.Errorf("removed again: %v", err)
 	}
-	wantKind(t, "removed at last", s.RemoveUser(ctx, "ada"), mailbox.NonExistent)
+	wantKind(t, "removed at last", s.RemoveUser(ctx, again.Account, nil), mailbox.NonExistent)
 	if f := check(t, s); len(f) > 0 {
 		t.Errorf("check: %q", f)
 	}
@@ -327,7 +328,7 @@ func TestRemoveTheRightOne(t *testing.T) {
 		t.Fatal(err)
 	}
 	removed := make(chan error, 1)
-	go func() { removed <- s.RemoveUser(ctx, "ada") }()
+	go func() { removed <- s.RemoveUser(ctx, ada.Account, nil) }()
 	eventually(t, "the shard is asked to remove the user", func() (waits bool) {
 		if err := c.QueryRow(ctx, `SELECT EXISTS (SELECT FROM pg_locks WHERE relation = 'users'::regclass AND NOT granted)`).Scan(&waits); err != nil {
 			t.Fatal(err)
@@ -372,7 +373,7 @@ func TestNamesMove(t *testing.T) {
 		users = append(users, all[i])
 	}
 	for i, u := range users {
-		if err := s.UpdateUser(ctx, u.Name, mailbox.UserChange{Aliases: &[]string{"info"}}); err != nil {
+		if err := s.UpdateUser(ctx, u.Account, mailbox.UserChange{Aliases: &[]string{"info"}}); err != nil {
 			t.Fatal(err)
 		}
 		for name, s := range map[string]*Store{"here": s, "another node": other} {
@@ -380,7 +381,7 @@ func TestNamesMove(t *testing.T) {
 				t.Errorf("%s, user %d: %+v %v", name, i, got, err)
 			}
 		}
-		if err := s.UpdateUser(ctx, u.Name, mailbox.UserChange{Aliases: new([]string)}); err != nil {
+		if err := s.UpdateUser(ctx, u.Account, mailbox.UserChange{Aliases: new([]string)}); err != nil {
 			t.Fatal(err)
 		}
 	}

@@ -9,6 +9,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/starling-mail/starling/internal/testsupport/named"
 	"github.com/starling-mail/starling/mailbox"
 )
 
@@ -253,7 +254,7 @@ func TestRestartOnFullDisk(t *testing.T) {
 		fillDisk(t, o.Dir)
 		s = open(t, o)
 	}
-	noError(t, s.RemoveUser(t.Context(), "ada"))
+	noError(t, s.RemoveUser(t.Context(), named.Account(t.Context(), s, "ada"), nil))
 }
 
 // TestEraseOnFullDisk: overwriting needs no more space than deleting.
@@ -268,7 +269,7 @@ func TestEraseOnFullDisk(t *testing.T) {
 		add(t, s, ada, privateMail("ada", n, 500))
 	}
 	fillDisk(t, o.Dir)
-	noError(t, s.RemoveUser(t.Context(), "ada"))
+	noError(t, s.RemoveUser(t.Context(), named.Account(t.Context(), s, "ada"), nil))
 	remains, err := s.Erase(t.Context())
 	if n := textsIn(t, o.Dir, "ada"); err != nil || len(remains) > 0 || n > 0 {
 		t.Errorf("got %d texts, remains %q, error %v; want none", n, remains, err)

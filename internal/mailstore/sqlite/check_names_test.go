@@ -4,6 +4,8 @@ import (
 	"fmt"
 	"strings"
 	"testing"
+
+	"github.com/starling-mail/starling/internal/testsupport/named"
 )
 
 // TestMissingNames: the check reports the damage, and the last intact backup stays.
@@ -42,7 +44,7 @@ func TestRemovedUserIsNotMissing(t *testing.T) {
 	s := open(t, Options{NoMaintenance: true})
 	_, inbox := account(t, s, "ada")
 	add(t, s, inbox, mail(1, 100))
-	if err := s.RemoveUser(t.Context(), "ada"); err != nil {
+	if err := s.RemoveUser(t.Context(), named.Account(t.Context(), s, "ada"), nil); err != nil {
 		t.Fatal(err)
 	}
 	if findings := check(t, s, false); len(findings) > 0 {

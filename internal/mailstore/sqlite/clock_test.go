@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"github.com/starling-mail/starling/internal/mailstore/cleanup"
+	"github.com/starling-mail/starling/internal/testsupport/named"
 )
 
 // TestClockJump moves all recorded times a year back, as if the clock had jumped ahead.
@@ -14,7 +15,7 @@ func TestClockJump(t *testing.T) {
 	t.Parallel()
 	s := open(t, Options{NoMaintenance: true, RemovedRetention: time.Hour})
 	account(t, s, "ada")
-	noError(t, s.RemoveUser(t.Context(), "ada"))
+	noError(t, s.RemoveUser(t.Context(), named.Account(t.Context(), s, "ada"), nil))
 	cleanUp(t, s)
 	then := time.Now().AddDate(-1, 0, 0)
 	noError(t, s.exec(t.Context(), "test", `UPDATE removed_accounts SET at = ?`, then))

@@ -12,6 +12,7 @@ import (
 	"sync"
 	"testing"
 
+	"github.com/starling-mail/starling/internal/testsupport/named"
 	"github.com/starling-mail/starling/mailbox"
 )
 
@@ -67,7 +68,7 @@ func TestErase(t *testing.T) {
 			_, cy := account(t, s, "cy")
 			addMixed(t, s, ada, bob)
 			want := messages(t, s, bob)
-			noError(t, s.RemoveUser(t.Context(), "ada"))
+			noError(t, s.RemoveUser(t.Context(), named.Account(t.Context(), s, "ada"), nil))
 
 			var others sync.WaitGroup
 			others.Go(func() {
@@ -115,7 +116,7 @@ func TestBackupLeavesOutDeletedText(t *testing.T) {
 	_, ada := account(t, s, "ada")
 	_, bob := account(t, s, "bob")
 	addMixed(t, s, ada, bob)
-	noError(t, s.RemoveUser(t.Context(), "ada"))
+	noError(t, s.RemoveUser(t.Context(), named.Account(t.Context(), s, "ada"), nil))
 	noError(t, s.Maintain(t.Context()))
 	folder := t.TempDir()
 	done, err := s.BackUp(t.Context(), folder, 1)

@@ -11,6 +11,7 @@ import (
 	"github.com/emersion/go-imap/v2"
 
 	"github.com/starling-mail/starling/internal/mailstore"
+	"github.com/starling-mail/starling/internal/testsupport/named"
 	"github.com/starling-mail/starling/mailbox"
 )
 
@@ -79,7 +80,7 @@ func TestLookupAfterChanges(t *testing.T) {
 		}
 		compare(step.name)
 	}
-	if err := s.RemoveUser(ctx, "ada"); err != nil {
+	if err := s.RemoveUser(ctx, named.Account(ctx, s, "ada"), nil); err != nil {
 		t.Fatal(err)
 	}
 	if _, err := s.Lookup(ctx, user, mailbox.Inbox); mailbox.KindOf(err) != mailbox.NonExistent {

@@ -13,6 +13,7 @@ import (
 	"github.com/starling-mail/starling/internal/mailstore"
 	"github.com/starling-mail/starling/internal/mailstore/blob"
 	"github.com/starling-mail/starling/internal/mailstore/cleanup"
+	"github.com/starling-mail/starling/internal/testsupport/named"
 	"github.com/starling-mail/starling/mailbox"
 )
 
@@ -117,7 +118,7 @@ func TestWrongDatabase(t *testing.T) {
 			}
 			check(t, s, true)
 			if !c.noRecord && !c.foreign { // this ends messages that the right database still has
-				noError(t, s.RemoveUser(t.Context(), "ada"))
+				noError(t, s.RemoveUser(t.Context(), named.Account(t.Context(), s, "ada"), nil))
 			}
 			cleanUp(t, s)
 			noError(t, s.Close())
@@ -187,7 +188,7 @@ func TestDamagedOwnerRecord(t *testing.T) {
 	noError(t, os.WriteFile(s.ownerFile().Name(), []byte("{"), 0o600))
 	s = open(t, o)
 	wantLarge(t, s, inbox, 1)
-	noError(t, s.RemoveUser(t.Context(), "ada"))
+	noError(t, s.RemoveUser(t.Context(), named.Account(t.Context(), s, "ada"), nil))
 	for _, want := range []int{1, 0} {
 		cleanUp(t, s)
 		left, _ := filepath.Glob(filepath.Join(s.o.Dir, blobsName, "??", "*"))

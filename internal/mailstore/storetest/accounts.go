@@ -57,16 +57,16 @@ func testUsers(f *fixture) {
 	u.Admin = false
 	u.Disabled = true
 	change := mailbox.UserChange{Password: &u.Password, Aliases: &u.Aliases, Disabled: &u.Disabled, Admin: &u.Admin}
-	f.must(f.store.UpdateUser(f.ctx, u.Name, change))
+	f.must(f.store.UpdateUser(f.ctx, u.Account, change))
 	f.equal("events", f.told.kinds(n), []string{"credentials ada@example.org"})
 	got, err := f.store.User(f.ctx, "c@example.org")
 	f.must(err)
 	f.equal("updated", got, u)
 	_, err = f.store.User(f.ctx, "a@example.org")
 	f.kind(err, mailbox.NonExistent)
-	f.kind(f.store.UpdateUser(f.ctx, u.Name, mailbox.UserChange{Aliases: &[]string{"d@example.org", "bob"}}), mailbox.AlreadyExists)
+	f.kind(f.store.UpdateUser(f.ctx, u.Account, mailbox.UserChange{Aliases: &[]string{"d@example.org", "bob"}}), mailbox.AlreadyExists)
 	for _, name := range []string{"nobody", "c@example.org"} {
-		f.kind(f.store.UpdateUser(f.ctx, name, mailbox.UserChange{Disabled: new(false)}), mailbox.NonExistent)
+		f.kind(f.store.UpdateUser(f.ctx, f.accountNamed(name), mailbox.UserChange{Disabled: new(false)}), mailbox.NonExistent)
 	}
 	users, err := f.store.UserList(f.ctx)
 	f.must(err)
@@ -85,7 +85,7 @@ func testUpdateUser(f *fixture) {
 		var wg sync.WaitGroup
 		for _, c := range []mailbox.UserChange{{Password: &u.Password}, {Aliases: &u.Aliases}, {Disabled: &u.Disabled}, {Admin: &u.Admin}} {
 			wg.Go(func() {
-				if err := f.store.UpdateUser(f.ctx, "ada", c); err != nil {
+				if err := f.store.UpdateUser(f.ctx, f.accountNamed("ada"), c); err != nil {
 					f.Error(err)
 				}
 			})
@@ -124,8 +124,8 @@ func testRemoveUser(f *fixture) {
 	other, theirs := f.inbox()
 	f.add(theirs)
 	n := f.told.count()
-	f.kind(f.store.RemoveUser(f.ctx, "alias"), mailbox.NonExistent)
-	f.must(f.store.RemoveUser(f.ctx, "ada"))
+	f.kind(f.store.RemoveUser(f.ctx, f.accountNamed("alias"), nil), mailbox.NonExistent)
+	f.must(f.store.RemoveUser(f.ctx, f.accountNamed("ada"), nil))
 	events := f.told.kinds(n)
 	slices.Sort(events)
 	f.equal("events", events, []string{"credentials ada", "deleted INBOX", "deleted Sent"})
@@ -140,7 +140,7 @@ func testRemoveUser(f *fixture) {
 	f.kind(err, mailbox.NonExistent)
 	_, err = f.store.Snapshot(f.ctx, inbox)
 	f.kind(err, mailbox.NonExistent)
-	f.kind(f.store.RemoveUser(f.ctx, "ada"), mailbox.NonExistent)
+	f.kind(f.store.RemoveUser(f.ctx, f.accountNamed("ada"), nil), mailbox.NonExistent)
 	again, err := f.store.AddUser(f.ctx, mailbox.User{Name: "ada"}, nil)
 	f.must(err)
 	if again.Account == u.Account || f.lookup(again.Account, mailbox.Inbox).Counts.Messages != 0 {

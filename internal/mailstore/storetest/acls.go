@@ -137,9 +137,9 @@ func testACL(f *fixture) {
 	}
 
 	change(inbox, toTeam, all, 0)
-	f.must(f.store.UpdateUser(f.ctx, "bob", mailbox.UserChange{Name: new("robert")}))
+	f.must(f.store.UpdateUser(f.ctx, f.accountNamed("bob"), mailbox.UserChange{Name: new("robert")}))
 	f.equal("after another name", f.rights(), []string{"$team:robert", "alice:$team=l", "alice:robert=lw"})
-	f.must(f.store.RemoveUser(f.ctx, "robert"))
+	f.must(f.store.RemoveUser(f.ctx, f.accountNamed("robert"), nil))
 	f.equal("after the removal", f.rights(), []string{"alice:$team=l", "alice:=lw"})
 	_, err = f.store.RestoreUser(f.ctx, bob, "bob")
 	f.must(err)

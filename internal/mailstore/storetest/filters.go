@@ -36,7 +36,7 @@ func testFilterDigest(f *fixture) {
 	f.equal("events of scripts", len(events), 0)
 
 	f.must(f.store.Annotate(f.ctx, a, []mailbox.Annotation{comment}))
-	f.must(f.store.UpdateUser(f.ctx, "ann", mailbox.UserChange{Aliases: &[]string{"info"}}))
+	f.must(f.store.UpdateUser(f.ctx, f.accountNamed("ann"), mailbox.UserChange{Aliases: &[]string{"info"}}))
 	check("of an alias", "info", digest)
 	f.must(f.store.Annotate(f.ctx, a, []mailbox.Annotation{{Name: mailstore.FilterAnnotation}}))
 	check("of inactive scripts", "ann", mailstore.FilterDigest{})

@@ -30,7 +30,7 @@ func testIfOwner(f *fixture) {
 		f.must(add(owner))
 		f.must(add(owner)) // now the store may remember the mailbox
 
-		f.must(f.store.UpdateUser(f.ctx, name, c.change))
+		f.must(f.store.UpdateUser(f.ctx, f.accountNamed(name), c.change))
 		err = add(owner)
 		if !c.holds {
 			f.kind(err, mailbox.NoPerm)

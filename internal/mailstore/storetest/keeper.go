@@ -164,7 +164,7 @@ func testKeepMailbox(f *fixture) {
 	f.must(f.store.Delete(f.ctx, a, "Old"))
 	users, err := f.store.UserList(f.ctx)
 	f.must(err)
-	f.must(f.store.RemoveUser(f.ctx, users[0].Name))
+	f.must(f.store.RemoveUser(f.ctx, users[0].Account, nil))
 	_, err = f.store.KeptMailboxes(f.ctx, a)
 	f.kind(err, mailbox.NonExistent)
 	f.maintain()

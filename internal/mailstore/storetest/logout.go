@@ -1,6 +1,8 @@
 package storetest
 
-import "github.com/starling-mail/starling/mailbox"
+import (
+	"github.com/starling-mail/starling/mailbox"
+)
 
 // testLogOut checks which changes of a user publish an event that ends the user's open connections.
 func testLogOut(f *fixture) {
@@ -28,8 +30,8 @@ func testLogOut(f *fixture) {
 		"a new alias":    {false, mailbox.UserChange{Aliases: &[]string{"alias"}}},
 		"new rights":     {false, mailbox.UserChange{Admin: new(true)}},
 	} {
-		told(what, c.logOut, func() error { return f.store.UpdateUser(f.ctx, "ada", c.UserChange) })
+		told(what, c.logOut, func() error { return f.store.UpdateUser(f.ctx, f.accountNamed("ada"), c.UserChange) })
 	}
-	told("removing", true, func() error { return f.store.RemoveUser(f.ctx, "ada") })
+	told("removing", true, func() error { return f.store.RemoveUser(f.ctx, f.accountNamed("ada"), nil) })
 	f.maintain()
 }

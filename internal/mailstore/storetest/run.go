@@ -144,6 +144,7 @@ func run(t *testing.T, without map[string]string, events bool, open func(t *test
 		{name: "log out", test: testLogOut},
 		{name: "if owner", test: testIfOwner},
 		{name: "app passwords", test: testAppPasswords},
+		{name: "user by account", test: testUserByAccount},
 		{name: "user pages", test: testUserPages},
 		{name: "user preconditions", test: testUserPreconditions},
 		{name: "console logins", test: testConsoleLogins},

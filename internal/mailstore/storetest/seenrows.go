@@ -36,7 +36,7 @@ func PrivateSeenRemoved(t *testing.T, s mailstore.Store, rows func() int) {
 	f.equal("after an expunge", rows(), 4)
 	f.must(s.Rename(f.ctx, owner, "Work", "Play"))
 	f.equal("after RENAME", rows(), 4)
-	f.must(s.RemoveUser(f.ctx, "carol"))
+	f.must(s.RemoveUser(f.ctx, f.accountNamed("carol"), nil))
 	f.equal("after the removal of a guest", rows(), 2)
 	f.must(s.SetPrivateSeen(f.ctx, work, false))
 	f.equal("after the flags have become shared", rows(), 0)

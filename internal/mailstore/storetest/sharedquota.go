@@ -142,8 +142,8 @@ func testSharedQuota(f *fixture) {
 	// A move needs no additional room. Removing a user frees the room of the user's mail.
 	_, err = f.store.Move(f.ctx, inbox, f.lookup(alice, "1").ID, span(1, maxUID))
 	f.must(err)
-	f.must(f.store.RemoveUser(f.ctx, "guest"))
-	f.must(f.store.RemoveUser(f.ctx, "bob@example.org"))
+	f.must(f.store.RemoveUser(f.ctx, f.accountNamed("guest"), nil))
+	f.must(f.store.RemoveUser(f.ctx, f.accountNamed("bob@example.org"), nil))
 	f.must(f.try(inbox, 900))
 	f.kind(f.try(inbox, 1), mailbox.OverQuota)
 	usage("@family", "{1000 5 2} of {5100 -1 0} by 1 [alice@example.org]")

@@ -41,12 +41,14 @@ func testURLKeys(f *fixture) {
 	}{
 		{"a new hash", true, func() error { return f.store.RenewPassword(f.ctx, "ada", "hash", "hash2") }},
 		{"a new alias", true, func() error {
-			return f.store.UpdateUser(f.ctx, "ada", mailbox.UserChange{Aliases: &[]string{"alias"}})
+			return f.store.UpdateUser(f.ctx, f.accountNamed("ada"), mailbox.UserChange{Aliases: &[]string{"alias"}})
 		}},
-		{"a new password", false, func() error { return f.store.UpdateUser(f.ctx, "ada", mailbox.UserChange{Password: new("hash3")}) }},
+		{"a new password", false, func() error {
+			return f.store.UpdateUser(f.ctx, f.accountNamed("ada"), mailbox.UserChange{Password: new("hash3")})
+		}},
 		{"revoking an app password", false, func() error {
-			f.must(f.store.UpdateUser(f.ctx, "ada", mailbox.UserChange{AddAppPassword: &mailbox.AppPassword{Name: "phone", Hash: "hash"}}))
-			return f.store.UpdateUser(f.ctx, "ada", mailbox.UserChange{RemoveAppPassword: new("phone")})
+			f.must(f.store.UpdateUser(f.ctx, f.accountNamed("ada"), mailbox.UserChange{AddAppPassword: &mailbox.AppPassword{Name: "phone", Hash: "hash"}}))
+			return f.store.UpdateUser(f.ctx, f.accountNamed("ada"), mailbox.UserChange{RemoveAppPassword: new("phone")})
 		}},
 	} {
 		have, err := f.store.URLKeys(f.ctx, u.Account)

@@ -17,7 +17,7 @@ func testWriteUsers(f *fixture) {
 			Change: mailbox.UserChange{Password: new("hash"), Aliases: &[]string{"b2", "b1"}, Admin: new(true)},
 			Quota:  &own,
 		},
-		{Name: "ada", Change: mailbox.UserChange{Password: new("new"), Disabled: new(true)}, Quota: &own},
+		{Account: ada.Account, Change: mailbox.UserChange{Password: new("new"), Disabled: new(true)}, Quota: &own},
 		{Name: "eve", New: true},
 	}
 	boxes := []mailstore.NewMailbox{{Name: "Sent"}}
@@ -55,7 +55,7 @@ func testWriteUsers(f *fixture) {
 // refusedWrites fail after testWriteUsers and in testWriteNone, with errors of these kinds.
 var refusedWrites = map[mailbox.Kind]mailbox.UserWrite{
 	mailbox.AlreadyExists: {Name: "b2", New: true},
-	mailbox.NonExistent:   {Name: "b1", Change: mailbox.UserChange{Admin: new(true)}},
+	mailbox.NonExistent:   {Account: mailbox.AccountID{7}, Change: mailbox.UserChange{Admin: new(true)}},
 }
 
 // testWriteNone: if one of several writes fails, the others have no effect either.

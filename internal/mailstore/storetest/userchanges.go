@@ -28,7 +28,7 @@ func testAppPasswords(f *fixture) {
 	var adding sync.WaitGroup
 	for _, p := range []mailbox.AppPassword{phone, phone, {Name: "Printer", Hash: "2", Created: at}} {
 		adding.Go(func() {
-			if err := f.store.UpdateUser(f.ctx, "ada", mailbox.UserChange{AddAppPassword: &p}); err != nil {
+			if err := f.store.UpdateUser(f.ctx, f.accountNamed("ada"), mailbox.UserChange{AddAppPassword: &p}); err != nil {
 				f.Error(err)
 			}
 		})
@@ -37,16 +37,16 @@ func testAppPasswords(f *fixture) {
 	n := f.told.count()
 	address := netip.MustParseAddr("192.0.2.7")
 	use := mailbox.AppPasswordUse{Hash: "1", At: at.Add(time.Hour), Address: address}
-	f.must(f.store.UpdateUser(f.ctx, "ada", mailbox.UserChange{UseAppPassword: &use}))
+	f.must(f.store.UpdateUser(f.ctx, f.accountNamed("ada"), mailbox.UserChange{UseAppPassword: &use}))
 	f.equal("events after a use", f.told.count(), n)
-	f.must(f.store.UpdateUser(f.ctx, "ada", mailbox.UserChange{RemoveAppPassword: new("Printer")}))
+	f.must(f.store.UpdateUser(f.ctx, f.accountNamed("ada"), mailbox.UserChange{RemoveAppPassword: new("Printer")}))
 	f.equal("the event after a removal", f.told.all()[n:], []mailbox.Event{mailbox.UserChanged(&u, true)})
 	phone.Used, phone.Address = at.Add(time.Hour), address
 	u.AppPasswords = []mailbox.AppPassword{phone}
 	got, err := f.store.User(f.ctx, "ada")
 	f.must(err)
 	f.equal("user", got, u)
-	f.must(f.store.UpdateUser(f.ctx, "ada", mailbox.UserChange{RemoveAppPassword: new("Phone")}))
+	f.must(f.store.UpdateUser(f.ctx, f.accountNamed("ada"), mailbox.UserChange{RemoveAppPassword: new("Phone")}))
 	u.AppPasswords = nil
 	users, err := f.store.UserList(f.ctx)
 	f.must(err)
@@ -60,7 +60,7 @@ func testConsoleLogins(f *fixture) {
 	n := f.told.count()
 	at := time.Date(2026, 3, 1, 12, 0, 0, 0, time.UTC)
 	change := func(c func(old []mailbox.ConsoleLogin) []mailbox.ConsoleLogin) {
-		if err := f.store.UpdateUser(f.ctx, "ada", mailbox.UserChange{ConsoleLogins: &c}); err != nil {
+		if err := f.store.UpdateUser(f.ctx, f.accountNamed("ada"), mailbox.UserChange{ConsoleLogins: &c}); err != nil {
 			f.Error(err)
 		}
 	}
@@ -80,7 +80,7 @@ func testConsoleLogins(f *fixture) {
 	u, err := f.store.User(f.ctx, "ada")
 	f.must(err)
 	f.equal("logins", u.ConsoleLogins, []mailbox.ConsoleLogin{{Key: "2", Began: at, Used: at.Add(time.Hour)}})
-	f.must(f.store.UpdateUser(f.ctx, "ada", mailbox.UserChange{Disabled: new(true)}))
+	f.must(f.store.UpdateUser(f.ctx, f.accountNamed("ada"), mailbox.UserChange{Disabled: new(true)}))
 	u, err = f.store.User(f.ctx, "ada")
 	f.must(err)
 	f.equal("logins of a disabled user", len(u.ConsoleLogins), 0)
@@ -98,13 +98,13 @@ func testLastLogins(f *fixture) {
 	bob := mailbox.LastLogin{At: at.Add(time.Hour), Protocol: "smtp"}
 	f.must(f.store.RecordLogins(f.ctx, map[string]mailbox.LastLogin{"ada": ada, "bob": bob, "nobody": ada}))
 	f.must(f.store.RecordLogins(f.ctx, map[string]mailbox.LastLogin{"ada": {At: at.Add(-time.Hour), Protocol: "smtp"}}))
-	f.must(f.store.UpdateUser(f.ctx, "bob", mailbox.UserChange{Admin: new(true)}))
+	f.must(f.store.UpdateUser(f.ctx, f.accountNamed("bob"), mailbox.UserChange{Admin: new(true)}))
 	f.equal("events", f.told.count(), n+1)
 	users, err := f.store.UserList(f.ctx)
 	f.must(err)
 	recorded := []mailbox.LastLogin{users[0].LastLogin, users[1].LastLogin, users[2].LastLogin}
 	f.equal("last logins", recorded, []mailbox.LastLogin{ada, bob, {}})
-	f.must(f.store.RemoveUser(f.ctx, "ada"))
+	f.must(f.store.RemoveUser(f.ctx, f.accountNamed("ada"), nil))
 	back, err := f.store.RestoreUser(f.ctx, users[0].Account, "ada")
 	f.must(err)
 	f.equal("last login after a restore", back.LastLogin, ada)
@@ -122,13 +122,13 @@ func testRenameUser(f *fixture) {
 	f.setShared("@new.example", mailbox.SharedQuotaChange{Each: &mailbox.QuotaLimits{Storage: 2 << 20, Messages: -1}})
 	f.setShared("@family", mailbox.SharedQuotaChange{Add: []mailbox.AccountID{u.Account}})
 	for _, taken := range []string{"bob@new.example", ""} {
-		if err := f.store.UpdateUser(f.ctx, u.Name, mailbox.UserChange{Name: &taken}); err == nil {
+		if err := f.store.UpdateUser(f.ctx, u.Account, mailbox.UserChange{Name: &taken}); err == nil {
 			f.Errorf("the user got the name %q", taken)
 		}
 	}
-	f.kind(f.store.UpdateUser(f.ctx, "alias", mailbox.UserChange{Name: new("other")}), mailbox.NonExistent)
+	f.kind(f.store.UpdateUser(f.ctx, f.accountNamed("alias"), mailbox.UserChange{Name: new("other")}), mailbox.NonExistent)
 	n := f.told.count()
-	f.must(f.store.UpdateUser(f.ctx, u.Name, mailbox.UserChange{Name: new("ada@new.example")}))
+	f.must(f.store.UpdateUser(f.ctx, u.Account, mailbox.UserChange{Name: new("ada@new.example")}))
 	f.equal("events", f.told.all()[n:], []mailbox.Event{{
 		Kind:    mailbox.EventCredentialsChanged,
 		Account: u.Account,
@@ -148,7 +148,7 @@ func testRenameUser(f *fixture) {
 	f.equal("storage limit", f.quota(u.Account).Limits.Storage, 2<<20)
 	f.equal("shared quotas", sharedUsers(f), map[string]int64{"@family": 1, "@new.example": 2, "@old.example": 0})
 	// The old name becomes an alias.
-	f.must(f.store.UpdateUser(f.ctx, u.Name, mailbox.UserChange{Name: new("ada"), Aliases: &[]string{"ada", u.Name}}))
+	f.must(f.store.UpdateUser(f.ctx, u.Account, mailbox.UserChange{Name: new("ada"), Aliases: &[]string{"ada", u.Name}}))
 	got, err := f.store.User(f.ctx, "ada@new.example")
 	f.must(err)
 	f.equal("names", append(got.Aliases, got.Name), []string{"ada@new.example", "ada"})
@@ -179,7 +179,7 @@ func testRestoreUser(f *fixture) {
 	f.setShared("@family", mailbox.SharedQuotaChange{Add: []mailbox.AccountID{u.Account}})
 	before, list, usage := f.snapshot(inbox), f.names(u.Account), f.quota(u.Account)
 
-	f.must(f.store.RemoveUser(f.ctx, u.Name))
+	f.must(f.store.RemoveUser(f.ctx, u.Account, nil))
 	f.maintain()
 	_, err = f.store.Snapshot(f.ctx, inbox)
 	f.kind(err, mailbox.NonExistent)
@@ -224,7 +224,7 @@ func testRestoreUser(f *fixture) {
 	_, err = f.store.RestoreUser(f.ctx, u.Account, "ada3")
 	f.kind(err, mailbox.NonExistent)
 
-	f.must(f.store.RemoveUser(f.ctx, u.Name))
+	f.must(f.store.RemoveUser(f.ctx, u.Account, nil))
 	f.must(f.store.DeleteRemoved(f.ctx, u.Account))
 	f.kind(f.store.DeleteRemoved(f.ctx, u.Account), mailbox.NonExistent)
 	f.maintain()
@@ -239,7 +239,7 @@ func testRemovedRetention(f *fixture) {
 		u, err := f.store.AddUser(f.ctx, mailbox.User{Name: name}, nil)
 		f.must(err)
 		f.fill(f.lookup(u.Account, mailbox.Inbox).ID, 2)
-		f.must(f.store.RemoveUser(f.ctx, name))
+		f.must(f.store.RemoveUser(f.ctx, f.accountNamed(name), nil))
 	}
 	f.maintain()
 	removed, err := f.store.RemovedUserList(f.ctx)

@@ -19,6 +19,9 @@ type Note struct {
 
 const noteKind = "migration"
 
+// noteAccount has all notes: entries need an account, and a note outlives that of its user.
+var noteAccount = mailbox.AccountID{1}
+
 // ReadNotes returns all notes of a store, by user.
 func ReadNotes(ctx context.Context, entries mailstore.Entries) (map[string]Note, error) {
 	notes := map[string]Note{}
@@ -36,23 +39,17 @@ func ReadNotes(ctx context.Context, entries mailstore.Entries) (map[string]Note,
 }
 
 // ReadNote returns the note about a user, which is zero if there is none.
-func ReadNote(ctx context.Context, entries mailstore.Entries, user string) (note Note, _ error) {
-	for e, err := range entries.EachEntry(ctx, noteKind) {
-		if err != nil {
-			return note, err
-		}
-		if e.Key == user {
-			err = json.Unmarshal(e.Value, &note)
-			return note, err
-		}
+func ReadNote(ctx context.Context, entries mailstore.EntryReader, user string) (note Note, _ error) {
+	value, err := entries.EntryValue(ctx, noteKind, noteAccount, user)
+	if value != nil {
+		err = json.Unmarshal(value, &note)
 	}
-	return note, nil
+	return note, err
 }
 
 // ChangeNote changes the note about a user, which is zero if there is none.
 func ChangeNote(ctx context.Context, entries mailstore.Entries, user string, change func(*Note)) error {
-	nobody := mailbox.AccountID{1} // entries need an account, and a note outlives that of its user
-	return entries.ChangeEntry(ctx, noteKind, nobody, user, func(old []byte) ([]byte, []mailbox.Event, error) {
+	return entries.ChangeEntry(ctx, noteKind, noteAccount, user, func(old []byte) ([]byte, []mailbox.Event, error) {
 		var note Note
 		_ = json.Unmarshal(old, &note) // there may be none
 		change(&note)

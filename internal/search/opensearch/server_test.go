@@ -26,6 +26,7 @@ import (
 	"github.com/starling-mail/starling/internal/format/uidset"
 	"github.com/starling-mail/starling/internal/mailstore"
 	"github.com/starling-mail/starling/internal/mailstore/memory"
+	"github.com/starling-mail/starling/internal/testsupport/named"
 	"github.com/starling-mail/starling/mailbox"
 )
 
@@ -299,7 +300,7 @@ func TestHandle(t *testing.T) {
 	if s, err := p.state(p.ctx, other); err != nil || s.exists() {
 		t.Errorf("a mailbox that the store does not have is still indexed: %+v, %v", s, err)
 	}
-	p.must(p.RemoveUser(p.ctx, "ada"))
+	p.must(p.RemoveUser(p.ctx, named.Account(p.ctx, p, "ada"), nil))
 	p.handleAll()
 	p.must(p.refresh(p.ctx))
 	if n, err := p.Maintainer(0, nil).count(p.ctx, p.box, ofMailbox(p.box)); err != nil || n != 0 {

@@ -14,6 +14,7 @@ import (
 	"github.com/starling-mail/starling/internal/mailstore/importlog"
 	"github.com/starling-mail/starling/internal/mailstore/sqlite"
 	"github.com/starling-mail/starling/internal/testsupport/emptystore"
+	"github.com/starling-mail/starling/internal/testsupport/named"
 	"github.com/starling-mail/starling/internal/transfer/imapimport"
 	"github.com/starling-mail/starling/mailbox"
 )
@@ -80,7 +81,7 @@ func (s *site) restoreStore() {
 }
 
 func (s *site) restoreUser() {
-	s.must(s.db.RemoveUser(s.Context(), "ada"))
+	s.must(s.db.RemoveUser(s.Context(), named.Account(s.Context(), s.db, "ada"), nil))
 	_, err := s.service.Do(s.Context(), admin.RestoreUserFrom{Folder: s.backups, User: "ada"})
 	s.must(err)
 	s.findAccount()
@@ -210,7 +211,7 @@ func TestStoredState(t *testing.T) {
 		t.Errorf("files: %q", files)
 	}
 
-	s.must(s.db.RemoveUser(t.Context(), "ada"))
+	s.must(s.db.RemoveUser(t.Context(), named.Account(t.Context(), s.db, "ada"), nil))
 	if parts() == 0 {
 		t.Error("a user who can be restored has no State")
 	}
