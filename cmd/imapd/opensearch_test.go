@@ -15,6 +15,7 @@ import (
 	"time"
 
 	"github.com/starling-mail/starling/e2e/opensearchtest"
+	"github.com/starling-mail/starling/e2e/testhost"
 	"github.com/starling-mail/starling/internal/admin"
 	"github.com/starling-mail/starling/mailbox"
 )
@@ -23,7 +24,7 @@ import (
 // down, SEARCH still finds the same messages.
 func TestOpenSearch(t *testing.T) {
 	engine, err := opensearchtest.Start()
-	if errors.Is(err, opensearchtest.ErrMissing) {
+	if errors.Is(err, opensearchtest.ErrMissing) && !testhost.Thorough() {
 		t.Skip(err)
 	}
 	if err != nil {

@@ -48,11 +48,13 @@ func TestScripts(t *testing.T) {
 	runScripts(t, "socket", new(inProcess).run)
 }
 
-// TestScriptProcesses runs the scripts with a process for each command, and without a server.
+// TestScriptProcesses runs the scripts with a process for each command, with and without a server.
 func TestScriptProcesses(t *testing.T) {
 	t.Parallel()
 	testhost.SkipUnlessThorough(t)
-	runScripts(t, "direct", execImapd)
+	for _, mode := range []string{"direct", "socket"} {
+		t.Run(mode, func(t *testing.T) { runScripts(t, mode, execImapd) })
+	}
 }
 
 // runScripts runs all scripts. In the mode "socket", the command "server" starts a server, and

@@ -5,7 +5,7 @@ import (
 	"testing"
 )
 
-// Thorough reports whether tests run in full, as in `make test-all`: with all seeds and in all modes. This is so with
+// Thorough reports whether tests run in full, as in CI: with all seeds and in all modes. This is so with
 // STARLING_E2E=1.
 func Thorough() bool { return os.Getenv("STARLING_E2E") != "" }
 
@@ -16,7 +16,7 @@ func NeedReal(t testing.TB) {
 	SkipUnlessThorough(t)
 }
 
-// SkipUnlessThorough leaves a test to `make test-all`, such as one that repeats another test in a further mode.
+// SkipUnlessThorough leaves a test to CI, such as one that repeats another test in a further mode.
 func SkipUnlessThorough(t testing.TB) {
 	t.Helper()
 	if !Thorough() {

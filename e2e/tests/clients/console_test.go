@@ -42,7 +42,6 @@ func TestConsole(t *testing.T) {
 
 // TestHelpDesk: in Chromium, each button does what it says. The steps are in e2e/browser.
 func TestHelpDesk(t *testing.T) {
-	e2e.SkipIfShort(t)
 	e2e.Need(t, "node", "npm", "chromium")
 	t.Parallel()
 	address := e2e.FreeOn(t, 1)

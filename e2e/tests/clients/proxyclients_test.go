@@ -42,7 +42,6 @@ func TestProxyClients(t *testing.T) {
 // TestRelayThunderbird runs Thunderbird on one of two nodes with mode = "relay". Another client changes
 // the mail on the second node.
 func TestRelayThunderbird(t *testing.T) {
-	e2e.SkipIfShort(t)
 	e2e.Need(t, "python3", "thunderbird")
 	t.Parallel()
 	f := e2e.StartProxies(t, 2, dovecot.Config{}, map[string]any{"mode": "relay"}, nil)

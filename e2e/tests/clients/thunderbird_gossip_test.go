@@ -13,7 +13,6 @@ import (
 // TestThunderbirdByGossip runs Thunderbird on one of two proxy nodes that have only the gossip port.
 // They neither poll nor use IDLE, so each change reaches Thunderbird by a broadcast.
 func TestThunderbirdByGossip(t *testing.T) {
-	e2e.SkipIfShort(t)
 	t.Parallel()
 	e2e.Need(t, "python3", "thunderbird")
 	d := e2e.StartDovecot(t, dovecot.Config{}, "ada")

@@ -13,7 +13,6 @@ import (
 // second one arrives while Thunderbird fetches the first. Other messages are expunged on another
 // node at such moments.
 func TestThunderbirdMeanwhile(t *testing.T) {
-	e2e.SkipIfShort(t)
 	t.Parallel()
 	e2e.Need(t, "python3", "thunderbird")
 	nodes := e2e.StartCluster(t, 2, "1h")

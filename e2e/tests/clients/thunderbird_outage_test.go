@@ -17,7 +17,6 @@ import (
 // TestThunderbirdOutage breaks the backend's connection once during each of four actions. Thunderbird must
 // repeat the lost ones, and duplicate the completed ones no more often than on a direct connection.
 func TestThunderbirdOutage(t *testing.T) {
-	e2e.SkipIfShort(t)
 	t.Parallel()
 	e2e.Need(t, "python3", "thunderbird")
 	direct := interruptedActions(t, false)

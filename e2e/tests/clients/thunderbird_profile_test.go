@@ -33,7 +33,6 @@ var germanFolders = []string{filteredFolder, "Haus & Hof"}
 // TestThunderbirdOldProfile takes a German profile from a direct connection to the proxy, through all planned
 // operations, and back. The short form has only tracking mode, and only a drain.
 func TestThunderbirdOldProfile(t *testing.T) {
-	e2e.SkipIfShort(t)
 	t.Parallel()
 	e2e.Need(t, "python3", "thunderbird")
 	modes := []string{config.ModeTrack, config.ModeRelay}
@@ -43,6 +42,10 @@ func TestThunderbirdOldProfile(t *testing.T) {
 		{"reload", (*proxySite).reloadNode},
 		{"move", (*proxySite).moveUser},
 		{"migration", (*proxySite).migrateUser},
+	}
+	if testing.Short() {
+		modes = modes[:1]
+		operations = operations[:1]
 	}
 	for _, mode := range modes {
 		t.Run(mode, func(t *testing.T) {
@@ -203,7 +206,10 @@ func (u *profileUser) switchTo(server, name string) {
 // restDuring runs an operation while Thunderbird is in IDLE. It must log in again unless it stays connected,
 // and show the next mail.
 func (u *profileUser) restDuring(name string, operation func(*proxySite), stays bool) {
-	const limit = 15 * time.Second
+	limit := 15 * time.Second
+	if testing.Short() {
+		limit = e2e.Soon // for a busy machine; the scheduled check comes only after ten minutes
+	}
 	u.synchronize()
 	u.call(nil, "rest")
 	before := u.logins()

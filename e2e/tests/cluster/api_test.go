@@ -16,7 +16,6 @@ import (
 // TestAPIRaces sends repeated, late and simultaneous requests to two nodes, while one name goes from
 // owner to owner. No request may change another account than its own, or leave half of one.
 func TestAPIRaces(t *testing.T) {
-	e2e.SkipIfShort(t)
 	t.Parallel()
 	for name, store := range map[string]func(*testing.T) node.Settings{"one database": e2e.OnPostgres, "shards": onShards} {
 		t.Run(name, func(t *testing.T) {

@@ -18,7 +18,6 @@ import (
 // TestConsolesBehindOneAddress: in Chromium, the consoles of two nodes over PostgreSQL work behind a load
 // balancer without sticky sessions. The steps are in e2e/browser.
 func TestConsolesBehindOneAddress(t *testing.T) {
-	e2e.SkipIfShort(t)
 	e2e.Need(t, "node", "npm", "chromium")
 	t.Parallel()
 	plan := e2e.Plan{Repair: "2s", Spots: e2e.LoopbackSpots(t, 2), Settings: e2e.OnPostgres(t)}

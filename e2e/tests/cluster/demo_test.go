@@ -224,7 +224,6 @@ func TestDemoPortTaken(t *testing.T) {
 
 // TestDemoPostgres is like TestDemo for three processes with PostgreSQL, but uses only the probe.
 func TestDemoPostgres(t *testing.T) {
-	e2e.SkipIfShort(t)
 	if !pgtest.Installed() && !e2e.Strict() {
 		t.Skip(pgtest.ErrMissing)
 	}

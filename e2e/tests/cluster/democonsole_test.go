@@ -12,7 +12,6 @@ import (
 // TestDemoConsole: in Chromium, the overview shows how deliveries reach the clients of other nodes. The
 // steps are in e2e/browser. STARLING_CONSOLE_SCREENSHOT may name a file for a picture of the page.
 func TestDemoConsole(t *testing.T) {
-	e2e.SkipIfShort(t)
 	e2e.Need(t, "node", "npm", "chromium")
 	t.Parallel()
 	dir, chromium := e2e.InstallBrowser(t)

@@ -95,7 +95,6 @@ func broken(t *testing.T, n *node.Node, links int) {
 // every client in IDLE must show exactly the contents of the store, and all acknowledged changes
 // must be there (P1, P2, P4).
 func TestClusterFaults(t *testing.T) {
-	e2e.SkipIfShort(t)
 	t.Parallel()
 	for _, mode := range []string{"broadcast", "interest"} {
 		t.Run(mode, func(t *testing.T) {
@@ -160,7 +159,6 @@ func testFaults(t *testing.T, mode string) {
 // TestClusterLateNetwork delays all messages between nodes by 20 ms, and reorders and repeats
 // packets. Clients in IDLE must still show exactly the contents of the store.
 func TestClusterLateNetwork(t *testing.T) {
-	e2e.SkipIfShort(t)
 	t.Parallel()
 	for name, cluster := range map[string]map[string]any{
 		"both lanes":   nil,

@@ -86,7 +86,6 @@ func TestCommandsNameMissingNodes(t *testing.T) {
 // TestNodeOnCopiedDatabase shows that clients never see the changes of a node that has joined the
 // cluster with a copy of its database.
 func TestNodeOnCopiedDatabase(t *testing.T) {
-	e2e.SkipIfShort(t)
 	t.Parallel()
 	db := e2e.StartPostgres(t)
 	settings := func(database, blobs string) node.Settings {

@@ -16,7 +16,6 @@ import (
 // TestRebalance has idle clients that connect again by round robin. The command spreads them over two
 // nodes while the third is drained. When the third returns, cluster.rebalance gives it its share.
 func TestRebalance(t *testing.T) {
-	e2e.SkipIfShort(t)
 	t.Parallel()
 	const idlers = 60
 	p := e2e.Plan{Repair: "1h", Spots: e2e.LoopbackSpots(t, 3), Settings: e2e.OnPostgres(t), Cluster: map[string]any{"rebalance": false, "rebalance_rate": 30}}

@@ -129,7 +129,6 @@ func (s *strictReceiver) has(subject string) bool {
 // TestChangeSecrets follows the manual on three nodes, and then makes a wrong change. After each step,
 // each node must accept mail and a login, and report the mail to idle clients and the webhook.
 func TestChangeSecrets(t *testing.T) {
-	e2e.SkipIfShort(t)
 	db := e2e.StartPostgres(t)
 	runSQL(t, db, `CREATE USER node PASSWORD 'first-key'`, `CREATE DATABASE mail OWNER node`)
 	objects, err := s3test.Start()
@@ -222,7 +221,6 @@ func TestChangeSecrets(t *testing.T) {
 }
 
 func TestChangeShardPassword(t *testing.T) {
-	e2e.SkipIfShort(t)
 	db := e2e.StartPostgres(t)
 	runSQL(t, db, `CREATE USER node PASSWORD 'first'`, `CREATE DATABASE a OWNER node`, `CREATE DATABASE b OWNER node`)
 	files := secretFiles{t, t.TempDir()}
@@ -301,7 +299,6 @@ func TestChangeMasterPassword(t *testing.T) {
 
 // Other protocols than IMAP have no trial at the reload.
 func TestChangeMasterPasswordForPOP3(t *testing.T) {
-	e2e.SkipIfShort(t)
 	server := e2e.StartDovecot(t, dovecot.Config{Master: "master", Services: true, NoSync: true}, e2e.User)
 	files := secretFiles{t, t.TempDir()}
 	address := e2e.FreeOn(t, 1)

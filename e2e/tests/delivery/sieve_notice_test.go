@@ -19,7 +19,6 @@ import (
 
 // TestSieveToNtfy: Postfix delivers to a filter, and a real ntfy hears of the mailboxes that get the mail.
 func TestSieveToNtfy(t *testing.T) {
-	e2e.SkipIfShort(t)
 	program, mta := e2e.Conda(t, "ntfy"), e2e.NewPostfix(t)
 	t.Parallel()
 	ntfy := startNtfy(t, program)

@@ -104,7 +104,6 @@ func TestMbsyncSwitchesWithoutDownloads(t *testing.T) {
 }
 
 func TestThunderbirdSwitchesWithoutDownloads(t *testing.T) {
-	e2e.SkipIfShort(t)
 	e2e.Need(t, "python3", "thunderbird")
 	t.Parallel()
 	server := withNestedMail(t, dovecot.Config{})

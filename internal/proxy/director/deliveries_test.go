@@ -11,6 +11,7 @@ import (
 	"testing/synctest"
 	"time"
 
+	"github.com/starling-mail/starling/e2e/testhost"
 	"github.com/starling-mail/starling/internal/frontend/ending"
 	"github.com/starling-mail/starling/internal/proxy/health"
 )
@@ -165,8 +166,12 @@ func (s *deliverySim) run(r *rand.Rand) {
 // TestDeliverySimulation is the opposite of TestFailoverSimulation: mail that a healthy server would accept
 // is delivered within a bounded time after the verdict.
 func TestDeliverySimulation(t *testing.T) {
+	seeds := uint64(16)
+	if testing.Short() || !testhost.Thorough() {
+		seeds = 2
+	}
 	names := []string{"n1", "n2", "n3"}
-	for seed := range cmp.Or(*moreSeeds, 2) {
+	for seed := range cmp.Or(*moreSeeds, seeds) {
 		for _, fault := range []serverFault{returnsErrors, hangs, lacksMount} {
 			t.Run(fmt.Sprint(fault, ", seed ", seed), func(t *testing.T) {
 				inBubble(t, seed, func(t *testing.T, n *network) {

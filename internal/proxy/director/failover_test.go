@@ -9,6 +9,7 @@ import (
 	"testing/synctest"
 	"time"
 
+	"github.com/starling-mail/starling/e2e/testhost"
 	"github.com/starling-mail/starling/internal/frontend/callout"
 	"github.com/starling-mail/starling/internal/frontend/ending"
 	"github.com/starling-mail/starling/internal/proxy/health"
@@ -133,7 +134,11 @@ func (s *failoverSim) step() {
 // repeated in vain, and all nodes agree whether a server refuses all recipients. In the end, everybody has
 // left a server that really fails.
 func TestFailoverSimulation(t *testing.T) {
-	for seed := range cmp.Or(*moreSeeds, 3) {
+	seeds := uint64(16)
+	if testing.Short() || !testhost.Thorough() {
+		seeds = 3
+	}
+	for seed := range cmp.Or(*moreSeeds, seeds) {
 		t.Run(fmt.Sprint("seed ", seed), func(t *testing.T) {
 			inBubble(t, seed, func(t *testing.T, n *network) {
 				s := &failoverSim{t: t, r: rand.New(rand.NewPCG(seed, 2)), broken: map[string]bool{}, delivered: map[string]time.Time{}}

@@ -9,6 +9,7 @@ import (
 	"testing/synctest"
 	"time"
 
+	"github.com/starling-mail/starling/e2e/testhost"
 	"github.com/starling-mail/starling/internal/proxy/health"
 )
 
@@ -16,7 +17,11 @@ import (
 // a node crashes. But nobody returns to a server within UserExpiry, unless an operator's order, a restart of
 // voters or a lost quorum has come before. Afterwards each node can connect each user.
 func TestNeverEarlyReturn(t *testing.T) {
-	for seed := range cmp.Or(*moreSeeds, 2) {
+	seeds := uint64(16)
+	if testing.Short() || !testhost.Thorough() {
+		seeds = 2
+	}
+	for seed := range cmp.Or(*moreSeeds, seeds) {
 		if wrong := simulateReturns(t, seed, ""); wrong != "" || t.Failed() {
 			t.Fatalf("seed %d: %s", seed, wrong)
 		}

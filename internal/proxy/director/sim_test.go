@@ -15,6 +15,7 @@ import (
 	"testing/synctest"
 	"time"
 
+	"github.com/starling-mail/starling/e2e/testhost"
 	"github.com/starling-mail/starling/internal/frontend/ending"
 	"github.com/starling-mail/starling/internal/proxy/health"
 )
@@ -38,7 +39,11 @@ const (
 // have two names, and writes are slow. But no user is on two servers at the same time. Afterwards each node can connect each
 // user.
 func TestNeverTwoServers(t *testing.T) {
-	for seed := range cmp.Or(*moreSeeds, 2) {
+	seeds := uint64(16)
+	if testing.Short() || !testhost.Thorough() {
+		seeds = 2
+	}
+	for seed := range cmp.Or(*moreSeeds, seeds) {
 		if twice := simulate(t, seed, "", (*simulation).randomEvents); twice != "" || t.Failed() {
 			t.Fatalf("seed %d: %s", seed, twice)
 		}

@@ -6,6 +6,8 @@ import (
 	"testing"
 	"testing/synctest"
 	"time"
+
+	"github.com/starling-mail/starling/e2e/testhost"
 )
 
 var (
@@ -21,6 +23,8 @@ func chosenSeeds() (chosen []uint64) {
 	case count > 0:
 	case testing.Short():
 		count = 10
+	case testhost.Thorough():
+		count = 100
 	default:
 		count = 30
 	}

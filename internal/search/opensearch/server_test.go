@@ -19,6 +19,7 @@ import (
 	"github.com/rs/zerolog"
 
 	"github.com/starling-mail/starling/e2e/opensearchtest"
+	"github.com/starling-mail/starling/e2e/testhost"
 	"github.com/starling-mail/starling/internal/events/durable"
 	"github.com/starling-mail/starling/internal/format/imapwire"
 	"github.com/starling-mail/starling/internal/format/message"
@@ -64,7 +65,7 @@ type testMailbox struct {
 
 func newTestMailbox(t testing.TB) *testMailbox {
 	s, err := server()
-	if errors.Is(err, opensearchtest.ErrMissing) {
+	if errors.Is(err, opensearchtest.ErrMissing) && !testhost.Thorough() {
 		t.Skip(err)
 	}
 	p := &testMailbox{TB: t, ctx: context.Background()}
