@@ -1,347 +1,233 @@
 package lmtp
 
 import (
+	"bytes"
 	"cmp"
 	"context"
-	"errors"
+	"fmt"
 	"io"
-	"slices"
 	"strings"
-	"sync"
 	"time"
 
 	"github.com/emersion/go-imap/v2"
+	"github.com/rs/zerolog"
 
-	"github.com/starling-mail/starling/internal/auth"
+	"github.com/starling-mail/starling/internal/filters"
 	"github.com/starling-mail/starling/internal/filters/mta"
-	"github.com/starling-mail/starling/internal/frontend/gate"
 	"github.com/starling-mail/starling/internal/mailstore"
+	"github.com/starling-mail/starling/internal/sieve"
 	"github.com/starling-mail/starling/mailbox"
 )
 
-// A recipient is a user who can receive mail.
-type recipient struct {
-	client   *conn     // that has named the recipient; nil for Deliver
-	isRemote bool      // the mail comes from an MTA, or is simulated so
-	address  string    // as the sender wrote it
-	original arguments // of RCPT
-	mailstore.Recipient
-	name   string // the form of the address that has led to the user
-	detail string
-	route  *Route // if another server keeps the mail; User then has only a name
-	// operation keeps a migration from switching the user until the transaction has ended.
-	operation *gate.Operation
+// Filters are the options for Sieve. Only Shared may be missing.
+type Filters struct {
+	Runner     *filters.Runner
+	MTA        *mta.Client
+	Store      MailboxCreator
+	Separators string // between the user and the detail of an address
+	// Shared finds another owner's mailbox by the name that a user sees. The error is of kind NonExistent
+	// if there is none. Nil: users cannot share mailboxes.
+	Shared func(ctx context.Context, user, name string) (SharedMailbox, error)
 }
 
-// resolve finds the user with an address. The error is of kind NonExistent if there is no such
-// user, of kind NoPerm if the user is disabled, and of kind Cannot if no user can have such an
-// address. The caller must release the recipient's route, or pass it to hops.add.
-func (s *Server) resolve(ctx context.Context, address string) (recipient, error) {
-	return s.resolveIn(ctx, trace{}, address)
+// A MailboxCreator has the methods of mailstore.Store that "fileinto :create" needs.
+type MailboxCreator interface {
+	Create(ctx context.Context, account mailbox.AccountID, name string, use []imap.MailboxAttr) (mailstore.Info, error)
+	Subscribe(ctx context.Context, account mailbox.AccountID, name string, on bool) error
 }
 
-// resolveIn is resolve within a transaction, whose envelope is for questions to other servers.
-func (s *Server) resolveIn(ctx context.Context, envelope trace, address string) (recipient, error) {
-	if hasControl(address) {
-		return recipient{}, &mailbox.Error{Kind: mailbox.Cannot, Op: "recipient", Text: "address has a control character"}
+// A SharedMailbox is a mailbox of another owner.
+type SharedMailbox struct {
+	mailstore.Info
+	Prefix string         // the part of the user's name for it that names the owner
+	Rights mailbox.Rights // of the user, as the store has them now
+}
+
+// maxHeader is the part of a header that filters see. It is generous, because spam filters add their fields last.
+const maxHeader = 1 << 20
+
+// A delivery is a mail on its way to one local recipient.
+type delivery struct {
+	srv       *Server
+	mail      *mail
+	to        recipient
+	ownHeader string // the fields that the delivery adds
+}
+
+func (s *Server) newDelivery(m *mail, to recipient) *delivery {
+	return &delivery{srv: s, mail: m, to: to, ownHeader: m.trace.header(to.address)}
+}
+
+// log begins a line about the delivery.
+func (d *delivery) log(level zerolog.Level) *zerolog.Event {
+	return d.srv.o.Log.WithLevel(level).Str("id", d.mail.trace.id).Str("user", d.to.User.Name).
+		Str("from", d.mail.trace.from).Str("message_id", d.mail.sentAs.messageID).Str("queue_id", d.mail.sentAs.queueID)
+}
+
+func (d *delivery) isFiltered() bool {
+	return d.srv.o.Filters != nil && !d.mail.unfiltered && d.srv.o.Filters.Runner.Applies(d.to.Recipient)
+}
+
+// run delivers the mail. After the last recipient, call mail.finish.
+func (d *delivery) run(ctx context.Context) error {
+	if !d.isFiltered() {
+		return d.store(ctx, keepOnly())
 	}
-	candidates, err := s.o.Names.Recipients(address)
+	plan, err := d.plan(ctx)
 	if err != nil {
-		return recipient{}, err
+		return err
 	}
-	r, err := s.resolveAsWritten(ctx, envelope, address, candidates)
-	if mailbox.KindOf(err) != mailbox.NonExistent {
-		return r, err
+	for _, fault := range plan.Faults {
+		d.log(zerolog.InfoLevel).Err(fault).Msg("filter failed")
 	}
-	for _, forms := range otherSpellings(candidates) {
-		r, err := s.searchLocal(ctx, address, forms)
-		if mailbox.KindOf(err) != mailbox.NonExistent {
-			return r, err
-		}
-	}
-	return recipient{}, err
+	return d.carryOut(ctx, plan)
 }
 
-var errNoUser = &mailbox.Error{Kind: mailbox.NonExistent, Op: "recipient", Text: "no such user"}
-
-// resolveAsWritten is resolveIn for the sender's spelling of the domain.
-func (s *Server) resolveAsWritten(ctx context.Context, envelope trace, address string, candidates []auth.Recipient) (recipient, error) {
-	if err := gate.Enter(ctx, candidates[0].Name); err != nil { // waits until the records are known
-		return recipient{}, err
-	}
-	candidates = s.o.Store.Narrow(candidates)
-	r, err := s.search(ctx, address, candidates)
+// plan runs the filters.
+func (d *delivery) plan(ctx context.Context) (filters.Plan, error) {
+	m, o := d.mail, d.srv.o.Filters
+	err := m.readHeader()
 	if err != nil {
-		return recipient{}, err
+		return filters.Plan{}, storeFailure(err)
 	}
-	objection := s.o.Store.CheckFallback(candidates, r.name, r.route != nil)
-	if objection == nil {
-		return r, nil
+	plan, err := o.Runner.Run(ctx, d.to.Recipient, sieve.Mail{
+		Header:    append([]byte(d.ownHeader), m.header...),
+		Text:      m.spool,
+		Size:      m.spool.Size(),
+		From:      m.trace.from,
+		To:        d.to.address,
+		User:      d.to.User.Name,
+		Delimiter: o.Separators,
+		Hostname:  d.srv.o.Hostname,
+		Now:       time.Now(),
+	}, mailboxQueries{ctx, d})
+	if err != nil {
+		return filters.Plan{}, storeFailure(err)
 	}
-	return recipient{}, cmp.Or(s.askOnly(ctx, envelope, r), objection)
+	// Without a sender, nobody would learn that a redirect of Deliver has bounced.
+	if plan.ReliesOnRedirects() && !d.to.isRemote && m.trace.from == "" {
+		plan = keptInstead(plan)
+	}
+	return plan, nil
 }
 
-// askOnly returns the refusal of a recipient's server, or nil. It sends no mail there. So a
-// mistyped address bounces, although mail is deferred if that server knows the address.
-func (s *Server) askOnly(ctx context.Context, envelope trace, r recipient) error {
-	if r.route == nil {
+// storeFailure defers the mail, whatever the kind of err.
+func storeFailure(err error) error {
+	return &mailbox.Error{Kind: mailbox.Unavailable, Op: "filter", Err: err}
+}
+
+func keepOnly() []sieve.Copy { return []sieve.Copy{{}} }
+
+// keptInstead returns a plan in which the user has a copy even if the redirects fail.
+func keptInstead(plan filters.Plan) filters.Plan {
+	if plan.ReliesOnRedirects() {
+		plan.Copies = append(keepOnly(), plan.Copies...)
+	}
+	return plan
+}
+
+// readHeader sets m.header.
+func (m *mail) readHeader() error {
+	if m.header != nil {
 		return nil
 	}
-	h := hops{}
-	defer h.close()
-	return h.add(ctx, s, envelope, r)
+	start := m.spool.Head()
+	size := headerSize(start)
+	if size < 0 && m.spool.Size() > int64(len(start)) {
+		var err error
+		start, err = io.ReadAll(io.LimitReader(m.spool.Reader(), maxHeader))
+		if err != nil {
+			return err
+		}
+		size = headerSize(start)
+	}
+	if size < 0 {
+		size = len(start)
+	}
+	m.header = start[:size:size]
+	return nil
 }
 
-// search tries the forms of an address in their order.
-func (s *Server) search(ctx context.Context, address string, candidates []auth.Recipient) (recipient, error) {
-	for _, c := range append(slices.Clip(candidates), catchAll(candidates)...) {
-		if err := gate.Enter(ctx, c.Name); err != nil {
-			return recipient{}, err
-		}
-		r, err := s.o.Find(ctx, c.Name)
-		switch {
-		case mailbox.KindOf(err) == mailbox.NonExistent:
-			continue
-		case errors.Is(err, ErrElsewhere) && s.o.Route != nil:
-			return s.elsewhere(ctx, address, candidates, err)
-		case err != nil:
-			return recipient{}, err
-		}
-		return localRecipient(address, r, c)
+// headerSize returns the number of bytes before the blank line, or -1 if there is none.
+func headerSize(start []byte) int {
+	if bytes.HasPrefix(start, []byte("\r\n")) {
+		return 0
 	}
-	if err := s.o.Store.DeferUnknown(ctx, address); err != nil {
-		return recipient{}, err
+	end := bytes.Index(start, []byte("\r\n\r\n"))
+	if end < 0 {
+		return -1
 	}
-	return recipient{}, errNoUser
+	return end + len("\r\n")
 }
 
-func localRecipient(address string, r mailstore.Recipient, form auth.Recipient) (recipient, error) {
-	if r.User.Disabled {
-		return recipient{}, &mailbox.Error{Kind: mailbox.NoPerm, Op: "recipient", Text: "user is disabled"}
+// carryOut takes the steps in an order that lets the sender repeat a deferred mail: after an error, nothing
+// is stored, sent or recorded (docs/internals/design/sieve.md).
+func (d *delivery) carryOut(ctx context.Context, actions filters.Plan) error {
+	if actions.Rejection != nil {
+		d.log(zerolog.InfoLevel).Msg("mail rejected by a filter")
+		return rejection(*actions.Rejection)
 	}
-	return recipient{address: address, Recipient: r, name: form.Name, detail: form.Detail}, nil
-}
-
-// elsewhere finds the server of a recipient. It asks for the name without a detail, and first for
-// the one with the domain, because most users log in with it. If there is no server, it returns err.
-func (s *Server) elsewhere(ctx context.Context, address string, candidates []auth.Recipient, err error) (recipient, error) {
-	bare, _, _ := strings.Cut(candidates[len(candidates)-1].Name, "@")
-	for _, c := range candidates {
-		if local, _, _ := strings.Cut(c.Name, "@"); local != bare {
-			continue
-		}
-		if err := gate.Enter(ctx, c.Name); err != nil {
-			return recipient{}, err
-		}
-		if c.Detail != "" { // a backend's pattern may match the address of a local user with a detail
-			r, findErr := s.o.Find(ctx, c.Name)
-			if findErr == nil {
-				return localRecipient(address, r, c)
-			}
-			if mailbox.KindOf(findErr) == mailbox.Unavailable && !errors.Is(findErr, ErrElsewhere) {
-				return recipient{}, findErr
-			}
-		}
-		route, routeErr := s.o.Route(ctx, c.Name)
-		if user := gate.InStore(routeErr); user != "" {
-			r, findErr := s.o.Find(ctx, user)
-			if findErr != nil {
-				return recipient{}, routeErr
-			}
-			return localRecipient(address, r, c)
-		}
-		if route != nil {
-			return recipient{
-				address: address,
-				User:    mailbox.User{Name: candidates[0].Name},
-				name:    c.Name,
-				detail:  c.Detail,
-				route:   route,
-			}, nil
-		}
-		err = cmp.Or(routeErr, err)
-		if routeErr != nil && mailbox.KindOf(routeErr) != mailbox.NonExistent {
-			break
-		}
+	sends := len(actions.Redirects) > 0 || len(actions.Notifications) > 0 || actions.Vacation != nil
+	if sends && !d.to.isRemote {
+		var done func()
+		ctx, done = d.srv.finishAtStop(ctx)
+		defer done()
 	}
-	return recipient{}, err
-}
 
-// catchAll returns the alias for all unknown addresses of a domain, such as *@example.org.
-func catchAll(candidates []auth.Recipient) []auth.Recipient {
-	if _, domain, hasDomain := strings.CutLast(candidates[0].Name, "@"); hasDomain {
-		return []auth.Recipient{{Name: "*@" + domain}}
+	var err error
+	switch {
+	case len(actions.Redirects) > 0:
+		err = d.redirect(ctx, actions)
+	case len(actions.Copies) > 0:
+		err = d.store(ctx, actions.Copies)
+	default:
+		d.log(zerolog.InfoLevel).Msg("mail discarded by a filter")
+	}
+	if err != nil {
+		return err
+	}
+
+	for _, seen := range actions.Seen {
+		d.record(ctx, seen)
+	}
+	if actions.Vacation != nil {
+		d.sendVacation(ctx, actions.Vacation)
+	}
+	for _, n := range actions.Notifications {
+		d.sendNotification(ctx, n)
 	}
 	return nil
 }
 
-// A mail is a message with its envelope.
-type mail struct {
-	trace  trace
-	spool  *spooled
-	sentAs sentAs // set once the spool has the message
-
-	several  bool            // the mail has several recipients
-	previous mailstore.Draft // the copy of the last recipient; nil: none
-
-	stop       context.Context // ends when the node begins to stop
-	unfiltered bool
-	simulated  bool // nothing may change
-
-	// These are set when a filter first needs them.
-	header         []byte
-	digest         string          // see redirectKey
-	mtaStop        context.Context // see mtaContext
-	releaseMTAStop func()
-	mtaTime        mta.Budget
-
-	// beforeDot is called before another server gets the end of the message. Its error aborts the mail. May be nil.
-	beforeDot func() error
-}
-
-// forwarded returns the message for another server.
-func (m *mail) forwarded() io.Reader {
-	text := io.MultiReader(strings.NewReader(m.trace.received("")), m.spool.Reader())
-	if m.beforeDot == nil {
-		return text
-	}
-	end := readerFunc(func([]byte) (int, error) { return 0, cmp.Or(m.beforeDot(), io.EOF) })
-	return io.MultiReader(text, end)
-}
-
-// finish releases the resources of the deliveries to local recipients.
-func (m *mail) finish() {
-	m.replace(nil)
-	if m.mtaStop != nil {
-		m.releaseMTAStop()
-		m.mtaStop = nil
+// record adds a key to the recipient's history. The mail is delivered, so a failure changes nothing.
+func (d *delivery) record(ctx context.Context, seen sieve.Seen) {
+	err := d.history().Record(ctx, d.to.User.Account, seen)
+	if err != nil {
+		d.log(zerolog.WarnLevel).Err(err).Msg("a filter will not recognize this mail")
 	}
 }
 
-// replace discards the copy of the previous recipient, which has kept the common bytes in the store.
-func (m *mail) replace(next mailstore.Draft) {
-	if m.previous != nil {
-		m.previous.Discard()
-	}
-	m.previous = next
+func (d *delivery) history() filters.History { return d.srv.o.Filters.Runner.History() }
+
+// rejection returns the error for reject (RFC 5429 §2.1.1).
+func rejection(reason string) error {
+	answer := reply(550, 5, 7, 1, rejectionText(reason))
+	return &mailbox.Error{Kind: mailbox.Cannot, Text: filters.ErrRejected.Error(), Err: rejected{answer}}
 }
 
-// target returns the mailbox for the recipient's mail. If the address has a detail, as in
-// user+detail@example.org, this is the mailbox with the name of the detail. If there is no such
-// mailbox, it is INBOX. Mail systems may change the case of an address. So if no mailbox has
-// exactly this name, target ignores the case, unless several mailboxes match. Options.MayPost can
-// refuse the mailbox, and senders by LMTP reach none for the user's own mail.
-func (s *Server) target(ctx context.Context, to recipient) (mailstore.Info, error) {
-	box, err := s.detailed(ctx, to)
-	if err == nil && to.isRemote && holdsOwnMail(box) {
-		return s.inbox(ctx, to)
-	}
-	if err == nil && box.Name != mailbox.Inbox && s.o.MayPost != nil && !s.o.MayPost(to.User, box.ID) {
-		return s.inbox(ctx, to)
-	}
-	return box, err
-}
+// A rejected is a reply that matches filters.ErrRejected.
+type rejected struct{ reply error }
 
-// holdsOwnMail reports whether mail in a mailbox would look like the user's own, or be deleted unseen.
-// Clients go by the name if no mailbox has the special use.
-func holdsOwnMail(box mailstore.Info) bool {
-	for _, use := range []imap.MailboxAttr{imap.MailboxAttrSent, imap.MailboxAttrDrafts, imap.MailboxAttrTrash} {
-		if slices.Contains(box.SpecialUse, use) || strings.EqualFold(`\`+box.Name, string(use)) {
-			return true
+func (r rejected) Error() string   { return r.reply.Error() }
+func (r rejected) Unwrap() []error { return []error{r.reply, filters.ErrRejected} }
+
+// rejectionText returns one line of ASCII that fits into a reply (RFC 5321 §4.5.3.1.5).
+func rejectionText(reason string) string {
+	printable := strings.Map(func(r rune) rune {
+		if r < ' ' || r > '~' {
+			return '?'
 		}
-	}
-	return false
-}
-
-// inbox returns the ID and the name of the recipient's INBOX.
-func (s *Server) inbox(ctx context.Context, to recipient) (mailstore.Info, error) {
-	if !to.Inbox.IsZero() {
-		return mailstore.Info{ID: to.Inbox, Name: mailbox.Inbox}, nil
-	}
-	return s.o.Store.Lookup(ctx, to.User.Account, mailbox.Inbox)
-}
-
-// detailed returns the mailbox that the detail of the address names, or INBOX.
-func (s *Server) detailed(ctx context.Context, to recipient) (mailstore.Info, error) {
-	name := mailbox.CanonicalName(to.detail)
-	if s.o.IgnoreDetail || mailbox.CheckName(name) != nil {
-		return s.inbox(ctx, to)
-	}
-	box, err := s.o.Store.Lookup(ctx, to.User.Account, name)
-	if mailbox.KindOf(err) != mailbox.NonExistent {
-		return box, err
-	}
-	all, err := s.o.Store.List(ctx, to.User.Account)
-	if err != nil {
-		return mailstore.Info{}, err
-	}
-	found := slices.DeleteFunc(slices.Clone(all), func(b mailstore.Info) bool { return b.ID.IsZero() || !strings.EqualFold(b.Name, name) })
-	if len(found) == 1 {
-		return found[0], nil
-	}
-	return s.inbox(ctx, to)
-}
-
-// Deliver delivers the message in r to the user with this name or address. The address may have a
-// detail, as in user+detail@example.org. from is the sender in the envelope, and may be
-// empty. Lines may end in LF. Like mail by LMTP, it waits for a slow server of a pool. If ctx ends after
-// another server has got the whole message, Deliver waits for that server's reply, at most Options.Grace.
-//
-// The error is of kind NonExistent, NoPerm (the user is disabled), OverQuota, TooBig or Cannot (the
-// address is invalid, or the error matches filters.ErrRejected), or is an error of the store.
-func (s *Server) Deliver(ctx context.Context, to, from string, r io.Reader) error {
-	return s.deliverFrom(ctx, to, from, r, false)
-}
-
-// DeliverNotice is Deliver for the node's own messages, which no filter may discard, answer or hold up.
-func (s *Server) DeliverNotice(ctx context.Context, to string, r io.Reader) error {
-	return s.deliverFrom(ctx, to, "", r, true)
-}
-
-// receiveMail reads a message that does not come by LMTP. The caller must close its spool.
-func (s *Server) receiveMail(ctx context.Context, from string, r io.Reader) (*mail, error) {
-	if hasControl(from) {
-		return nil, &mailbox.Error{Kind: mailbox.Cannot, Op: "sender", Text: "address has a control character"}
-	}
-	trace := s.newTrace(from, "", nil)
-	spool, err := s.spooler.receive(r)
-	if err != nil {
-		return nil, err
-	}
-	return &mail{trace: trace, spool: spool, sentAs: readSentAs(spool.Head()), stop: ctx}, nil
-}
-
-func (s *Server) deliverFrom(ctx context.Context, to, from string, r io.Reader, unfiltered bool) (err error) {
-	defer func() { s.answered(err) }()
-	m, err := s.receiveMail(ctx, from, r) // before the route, so that a slow sender keeps no user on a server
-	if err != nil {
-		return err
-	}
-	defer m.spool.Close()
-	m.unfiltered = unfiltered
-	count := sync.OnceFunc(func() { s.took(m.spool.Size()) })
-	began := time.Now()
-	for {
-		err := s.tryDelivery(ctx, to, m, count)
-		retry := awaitRetry(ctx, began, err)
-		if !retry {
-			return err
-		}
-	}
-}
-
-// tryDelivery is one attempt of Deliver. It calls found if the recipient exists.
-func (s *Server) tryDelivery(ctx context.Context, to string, m *mail, found func()) error {
-	ctx, operation := s.o.Gate.Delivery(ctx)
-	defer operation.End()
-	rcpt, err := s.resolve(ctx, to)
-	if err != nil {
-		return err
-	}
-	found()
-	if rcpt.route == nil {
-		defer m.finish()
-		return s.newDelivery(m, rcpt).run(ctx)
-	}
-	return s.forwardWithGrace(ctx, *m, rcpt)
+		return r
+	}, strings.Join(strings.Fields(reason), " "))
+	return fmt.Sprintf("%.400s", cmp.Or(printable, "the recipient refuses this mail"))
 }
