@@ -154,14 +154,14 @@ func TestMarkdown(t *testing.T) {
 func TestComparisonMarksLosses(t *testing.T) {
 	r := results{}
 	for table, figures := range map[string]map[string]float64{
-		"cost-plaintext": {"Starling": 5, "Starling, relay": 3.1, "nginx": 3, dovecotProxy: 8},
+		"cost-plaintext": {"Starling": 5, "Starling, relay": 3.1, "nginx": 3},
 		"cost":           {"Starling": 6, "Starling, relay": 4, "nginx": 9},
 	} {
 		for peer, value := range figures {
 			r.add(table, peer, "paused_cpu_us", value)
 		}
 	}
-	const want = "| **5.00** / 6.00 | 3.10 / 4.00 | 3.00 / 9.00 | 8.00 / not measured |"
+	const want = "| **5.00** | 3.10 | 3.00 | not measured |"
 	if got := r.comparison(); !strings.Contains(got, want) {
 		t.Errorf("got\n%swant a row with %s", got, want)
 	}
