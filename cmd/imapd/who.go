@@ -251,14 +251,14 @@ func (a *app) checkUser(name string) error {
 	if normal, err := names.Normalize(name); err != nil || c.Upstream(normal) >= 0 {
 		return err
 	}
-	_, err = a.do(admin.GetQuota{User: name}) // only to learn whether the user exists
-	if mailbox.KindOf(err) != mailbox.NonExistent {
+	u, err := a.userNamed(name)
+	if err != nil || u != nil {
 		return nil
 	}
 	if removed, _ := a.do(admin.WasRemoved{User: name}); removed { // scripts kick a user after the removal
 		return nil
 	}
-	return err
+	return &mailbox.Error{Kind: mailbox.NonExistent, Op: "find user " + a.normalized(name), Text: "no such user"}
 }
 
 func endedText(e admin.Ended) string {

@@ -11,8 +11,8 @@ import (
 var _ importlog.Store = (*mail)(nil)
 
 // importLogsOf returns the records of the imports into an account.
-func importLogsOf(store mailstore.Store, account mailbox.AccountID) (importlog.Account, error) {
-	return importlog.Account{Entries: store, ID: account}, nil
+func importLogsOf(store mailstore.Store, account mailbox.AccountID) importlog.Account {
+	return importlog.Account{Entries: store, ID: account}
 }
 
 type listImportParts struct {
@@ -21,10 +21,7 @@ type listImportParts struct {
 }
 
 func (o listImportParts) do(ctx context.Context, s *Service) ([]importlog.Part, error) {
-	logs, err := importLogsOf(s.Store, o.Account)
-	if err != nil {
-		return nil, err
-	}
+	logs := importLogsOf(s.Store, o.Account)
 	return logs.ImportParts(ctx, o.Log)
 }
 
@@ -39,10 +36,7 @@ type addImportPart struct {
 }
 
 func (o addImportPart) do(ctx context.Context, s *Service) (None, error) {
-	logs, err := importLogsOf(s.Store, o.Account)
-	if err != nil {
-		return None{}, err
-	}
+	logs := importLogsOf(s.Store, o.Account)
 	return None{}, logs.AddImportPart(ctx, o.Log, o.Part)
 }
 
@@ -57,10 +51,7 @@ type deleteImportPart struct {
 }
 
 func (o deleteImportPart) do(ctx context.Context, s *Service) (None, error) {
-	logs, err := importLogsOf(s.Store, o.Account)
-	if err != nil {
-		return None{}, err
-	}
+	logs := importLogsOf(s.Store, o.Account)
 	return None{}, logs.DeleteImportPart(ctx, o.Log, o.Number)
 }
 
@@ -71,10 +62,10 @@ func (m *mail) DeleteImportPart(ctx context.Context, log string, number int64) e
 // imports restores the records of imports, unless mail is missing: a repeated import would assume
 // that the user deleted it.
 func (r *userRestorer) imports(ctx context.Context) error {
-	from, fromErr := importLogsOf(r.from, r.old.Account)
-	to, toErr := importLogsOf(r.to, r.new.Account)
-	if fromErr != nil || toErr != nil || r.damage.Count() > 0 || len(omissionsOf(r.from)) > 0 {
+	if r.damage.Count() > 0 || len(omissionsOf(r.from)) > 0 {
 		return nil
 	}
+	from := importLogsOf(r.from, r.old.Account)
+	to := importLogsOf(r.to, r.new.Account)
 	return importlog.Copy(ctx, from, to, r.boxes)
 }

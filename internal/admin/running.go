@@ -182,7 +182,6 @@ type ClusterKey struct {
 	UsedBy      []string `json:"used_by,omitempty"` // nodes
 	HadBy       []string `json:"had_by,omitempty"`  // nodes that accept the key but use another one
 	MissingOn   []string `json:"missing_on,omitempty"`
-	UnknownOn   []string `json:"unknown_on,omitempty"` // documented, but always empty
 }
 
 // ListKeys, AddKey, UseKey and RemoveKey call the methods of the running server's Keyring.

@@ -24,7 +24,6 @@ type UserReport struct {
 	// Served means that a node remembers a login or a delivery of this user at a backend.
 	Served     bool     `json:"served,omitempty"`
 	Unanswered []string `json:"unanswered,omitempty"` // nodes
-	Outdated   []string `json:"outdated,omitempty"`   // documented, but always empty
 }
 
 // HasRelayedClients reports whether IMAP clients have connections of their own to the backend.

@@ -115,7 +115,7 @@ func (d *decoder) table(path string, tree map[string]any, v reflect.Value) {
 		if len(d.faults) == maxFaults {
 			return
 		}
-		if d.isRemoved(join(path, name), tree[name]) {
+		if d.isRemoved(join(path, name)) {
 			continue
 		}
 		f, ok := fields[name]

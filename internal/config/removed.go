@@ -2,29 +2,21 @@ package config
 
 import (
 	"fmt"
-	"reflect"
+	"slices"
 )
 
 // DovecotUpgrade is the section of the manual for sites that have run Dovecot beside the built-in store.
 const DovecotUpgrade = "docs/guides/upgrading.md#from-dovecot-beside-the-store"
 
-const replacedByStore = "no longer supported, because the built-in store has Sieve, ManageSieve and POP3 itself: " +
-	"follow " + DovecotUpgrade + ", and remove it"
+const replacedByStore = "no longer supported: remove it. If Dovecot still runs beside the built-in store, follow " + DovecotUpgrade
 
-// removedKeys has the keys that no longer exist, with their former defaults. Example files of earlier
-// releases spell these out, so sites that have never used a key may have it.
-var removedKeys = map[string]any{
-	"imap.filter_admins": []any{"sieve"},
-	"proxy.managesieve":  "",
-	"proxy.pop3":         "",
-}
+// removedKeys no longer exist. Their fault says more than that of an unknown key.
+var removedKeys = []string{"imap.filter_admins", "proxy.managesieve", "proxy.pop3"}
 
-// isRemoved reports whether a key no longer exists. It records a fault if the value had an effect.
-func (d *decoder) isRemoved(key string, value any) bool {
-	former, removed := removedKeys[key]
-	list, isList := value.([]any)
-	isEmpty := isList && len(list) == 0
-	if removed && !isEmpty && !reflect.DeepEqual(value, former) {
+// isRemoved reports whether a key no longer exists, and records that as a fault.
+func (d *decoder) isRemoved(key string) bool {
+	removed := slices.Contains(removedKeys, key)
+	if removed {
 		d.fault(key, "%s", replacedByStore)
 	}
 	return removed

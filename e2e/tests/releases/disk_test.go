@@ -10,7 +10,6 @@ import (
 	"path/filepath"
 	"strings"
 	"testing"
-	"time"
 
 	"github.com/starling-mail/starling/e2e"
 	"github.com/starling-mail/starling/e2e/node"
@@ -156,7 +155,6 @@ func TestReleasedFormat(t *testing.T) {
 			store := map[string]any{"kind": "postgres", "postgres": map[string]any{"dsn": e2e.StartPostgres(t).URL("postgres"), "blobs": t.TempDir()}}
 			old, _ := releasedNode(t, program, node.Settings{"store": store})
 			old.restart(t, program)
-			connected := time.Now()
 			if err := old.AddUsers(t.Context(), releasedUsers, e2e.Password); err != nil {
 				t.Fatal(err)
 			}
@@ -178,18 +176,9 @@ func TestReleasedFormat(t *testing.T) {
 			format("1")
 			deliver(1)
 			wantCopies(t, old.Node, want)
-			// In its first second, a connection may belong to a new node that has not said so yet.
-			e2e.Within(t, e2e.Soon, "the earlier node counts", func() bool { return time.Since(connected) > time.Second })
-			if _, err := n.Run(t.Context(), "", "store-format", "2"); err == nil || !strings.Contains(err.Error(), "nodes of an earlier version") {
-				t.Fatalf("format 2 beside an earlier node: %v", err)
-			}
 
 			old.stop(t)
-			e2e.Within(t, e2e.Soon, "the database has lost the earlier node", func() bool {
-				_, err := n.Run(t.Context(), "", "store-format", "2")
-				return err == nil
-			})
-			format("2")
+			format("2", "2")
 			deliver(2)
 			wantCopies(t, n.Node, want)
 			if _, err := old.Run(t.Context(), "", "user", "list"); err == nil || !strings.Contains(err.Error(), "use the newer program") {

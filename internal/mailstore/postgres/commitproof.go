@@ -46,7 +46,6 @@ type commitProof struct {
 	beatAt        time.Time // and its time
 	commits       []feedRow // changes that may have been committed after this heartbeat
 	invalidations int       // events since this heartbeat that rule out a proof
-	unlisted      bool      // at this heartbeat, a node of an earlier version was connected: it has no row
 	replicated    bool      // at this heartbeat, the server had a standby
 }
 
@@ -113,15 +112,7 @@ const (
 	// A process is dead if its advisory lock is free: it has no connection left.
 	removeDeadProcesses = `DELETE FROM witnesses WHERE CASE WHEN id <> $2 AND at < clock_timestamp() - interval '3 s'
 		THEN pg_try_advisory_xact_lock($1, id) END`
-	// otherClientsQuery reports whether the server has a standby, and whether a node without the
-	// advisory lock, which is of an earlier version, is connected.
-	otherClientsQuery = `SELECT EXISTS (SELECT FROM pg_stat_replication),
-		EXISTS (SELECT FROM pg_stat_activity
-			WHERE datname = current_database()
-				AND application_name = current_setting('application_name')
-				AND backend_start < now() - interval '1 s'
-				AND pid NOT IN (
-					SELECT pid FROM pg_locks WHERE locktype = 'advisory' AND classid::bigint = $1 AND pid IS NOT NULL))`
+	hasStandby = `SELECT EXISTS (SELECT FROM pg_stat_replication)`
 )
 
 // heartbeat records that this process is alive, and removes the rows of processes that have lost
@@ -146,7 +137,7 @@ func (s *Store) heartbeat(ctx context.Context) (err error) {
 	commits := len(p.commits)
 	invalidations := p.invalidations
 	p.mu.Unlock()
-	var unlisted, replicated, synchronous bool
+	var replicated, synchronous bool
 	var state continuity
 	line := s.line.Load()
 	err = send(ctx, c.Conn(), []stmt{
@@ -154,7 +145,7 @@ func (s *Store) heartbeat(ctx context.Context) (err error) {
 		{SQL: localCommit},
 		{SQL: recordHeartbeat, Args: []any{p.id, beat}},
 		{SQL: removeDeadProcesses, Args: []any{processLock, p.id}},
-		{SQL: otherClientsQuery, Args: []any{processLock}, Scan: records.Into(&replicated, &unlisted)},
+		{SQL: hasStandby, Scan: records.Into(&replicated)},
 		state.readLine(),
 	})
 
@@ -174,7 +165,6 @@ func (s *Store) heartbeat(ctx context.Context) (err error) {
 	p.beatAt = time.Now()
 	p.commits = slices.Clone(p.commits[commits:])
 	p.invalidations -= invalidations
-	p.unlisted = unlisted
 	p.replicated = replicated
 	return nil
 }
@@ -213,14 +203,11 @@ func (p *commitProof) confirm(ctx context.Context, c *pgx.Conn, incarnation stri
 	beat := p.beat
 	commits := slices.Clone(p.commits)
 	invalidations := p.invalidations
-	unlisted := p.unlisted
 	p.mu.Unlock()
 	p.committing.Unlock()
 	switch {
 	case !joined:
 		return "", nil
-	case unlisted:
-		return "a node of an earlier version was connected", nil
 	case invalidations > 0:
 		return "the old primary has not shut down in order", nil
 	}

@@ -12,7 +12,6 @@ import (
 	"time"
 
 	"github.com/emersion/go-imap/v2"
-	"github.com/jackc/pgx/v5"
 	"github.com/rs/zerolog"
 
 	"github.com/starling-mail/starling/e2e/pgtest"
@@ -349,14 +348,6 @@ func TestUnprovenSwitchOver(t *testing.T) {
 			}}); err != nil {
 				p.t.Fatal(err)
 			}
-		},
-		"a node of an earlier version is connected": func(p *pair, s *Store, _ mailbox.ID) {
-			c, err := pgx.Connect(p.t.Context(), p.old.URL("postgres")+"&application_name=starling")
-			if err != nil {
-				p.t.Fatal(err)
-			}
-			p.t.Cleanup(func() { c.Close(context.Background()) })
-			eventually(p.t, func() bool { return s.heartbeat(p.t.Context()) == nil && s.proof.unlisted })
 		},
 	} {
 		t.Run(name, func(t *testing.T) {

@@ -15,21 +15,13 @@ const (
 	opFormat = "change format"
 	// framesSchema is the first schema whose programs can read bodies with frames.
 	framesSchema = 26
-	// framesLock is the first key of an advisory lock that all connections of such programs hold.
+	// framesLock is the first key of an advisory lock that all connections hold. Release 0.19.0 refuses
+	// format 2 while a connection lacks it.
 	framesLock = 0x53746166
 	// admitEarlier lets programs without frames use the database, unless a later schema forbids it.
 	// Its arguments are framesSchema and sharedSince.
 	admitEarlier = `UPDATE compatibility SET since = coalesce((SELECT $2::bigint FROM shared_quotas LIMIT 1), 7)
 		WHERE since = $1 AND NOT frames`
-	// earlierNodes lists the addresses of such programs. The first releases hold no locks at all.
-	earlierNodes = `WITH locks AS (
-			SELECT pid, classid::bigint FROM pg_locks WHERE locktype = 'advisory' AND pid IS NOT NULL)
-		SELECT coalesce(string_agg(DISTINCT coalesce(host(client_addr), 'the database''s machine'), ', '), '')
-		FROM pg_stat_activity
-		WHERE datname = current_database()
-			AND pid NOT IN (SELECT pid FROM locks WHERE classid = $1)
-			AND (pid IN (SELECT pid FROM locks WHERE classid = $2)
-				OR application_name = current_setting('application_name') AND backend_start < now() - interval '1 s')`
 )
 
 // usesFrames reports whether new large bodies may have frames. Without frames they are always
@@ -43,15 +35,15 @@ func (s *Store) usesFrames(ctx context.Context) bool {
 // Format returns the format of large messages: 1 if earlier programs can use the database, else 2.
 // If to is not 0, it first changes the format, while all nodes continue.
 //
-// The change to 2 concerns new messages only. Its error is of kind InUse while an earlier program is
-// connected. The change to 1 rewrites all messages with frames, and can be repeated after an error.
-// Until it is complete, the database has neither format, and the error is of kind Cannot.
+// The change to 2 concerns new messages only. The change to 1 rewrites all messages with frames, and
+// can be repeated after an error. Until it is complete, the database has neither format, and the
+// error is of kind Cannot.
 func (s *Store) Format(ctx context.Context, to int) (format int, err error) {
 	switch to {
 	case 1:
 		err = s.removeFrames(ctx)
 	case 2:
-		err = s.write(ctx, &request{op: opFormat, run: enableFrames})
+		err = s.exec(ctx, opFormat, `UPDATE compatibility SET frames = true, since = greatest(since, $1)`, framesSchema)
 	}
 	if err != nil {
 		return 0, err
@@ -70,20 +62,6 @@ func (s *Store) Format(ctx context.Context, to int) (format int, err error) {
 		return 0, refuse(mailbox.Cannot, "show format", text)
 	}
 	return 1, nil
-}
-
-// enableFrames changes to format 2, unless an earlier program is connected.
-func enableFrames(t *tx) error {
-	var nodes string
-	if err := t.Rows(earlierNodes, records.Into(&nodes), framesLock, processLock); err != nil {
-		return err
-	}
-	if nodes != "" {
-		return refuse(mailbox.InUse, opFormat,
-			"upgrade or stop the nodes of an earlier version first. They are connected from "+nodes)
-	}
-	t.Exec(`UPDATE compatibility SET frames = true, since = greatest(since, $1)`, framesSchema)
-	return nil
 }
 
 // removeFrames returns to format 1. After its first statement the database accepts no further

@@ -46,16 +46,9 @@ func deliver(t *testing.T, s *Store, rest []byte, boxes ...mailbox.ID) (texts []
 	return texts
 }
 
-// setFormat changes the format. For format 2 it waits for connections that are slow to begin or to
-// end: without their locks, they count as nodes of an earlier version.
 func setFormat(t *testing.T, s *Store, to int) {
 	t.Helper()
-	var got int
-	var err error
-	eventually(t, func() bool {
-		got, err = s.Format(t.Context(), to)
-		return to != 2 || mailbox.KindOf(err) != mailbox.InUse
-	})
+	got, err := s.Format(t.Context(), to)
 	if got != to || err != nil {
 		t.Fatalf("format %d instead of %d: %v", got, to, err)
 	}

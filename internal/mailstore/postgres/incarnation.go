@@ -72,8 +72,8 @@ var (
 // outdated, a deposed primary, and a database whose schema needs a later program. The first
 // connection after a restore or fail-over begins the new incarnation.
 func (s *Store) greet(ctx context.Context, c *pgx.Conn) error {
-	// The lock comes before application_name: with the name alone, a slow connection would look like
-	// one of an earlier version (see otherClientsQuery).
+	// The lock comes before application_name: nodes of 0.19.0 take a connection with the name alone for
+	// one of a release before 0.5.0, and then make UIDs jump at a switch-over.
 	if err := firstStatement(ctx, c, s.proof.lock); err != nil {
 		return err
 	}

@@ -4,8 +4,6 @@ import (
 	"bytes"
 	"strings"
 	"testing"
-
-	"github.com/starling-mail/starling/mailbox"
 )
 
 // TestNewShardFormat: a shard that joins a store with format 1 must not exclude earlier nodes.
@@ -42,12 +40,7 @@ func TestMixedFormats(t *testing.T) {
 		if format, err := s.Format(t.Context(), 0); err == nil || !strings.Contains(err.Error(), "[a] have format 1, and [b] format 2") {
 			t.Errorf("format %d, %v", format, err)
 		}
-		// A connection that is slow to begin or to end counts as a node of an earlier version.
-		var format int
-		eventually(t, "all connections have their locks", func() bool {
-			format, err = s.Format(t.Context(), to)
-			return to != 2 || mailbox.KindOf(err) != mailbox.InUse
-		})
+		format, err := s.Format(t.Context(), to)
 		if format != to || err != nil {
 			t.Errorf("format %d instead of %d: %v", format, to, err)
 		}

@@ -148,7 +148,7 @@ func (c *Coordinator) end(ctx context.Context, run *migrationRun) {
 }
 
 // findCommand asks all members for a command that migrates a user. It returns the description of one, or "".
-// allAnswered is false if a silent member, or one of release 0.18.0, may have one.
+// allAnswered is false if a silent member may have one.
 func (c *Coordinator) findCommand(ctx context.Context, user string) (command string, allAnswered bool) {
 	ctx, cancel := context.WithTimeout(ctx, nodeWait)
 	defer cancel()

@@ -29,12 +29,9 @@ func (s *Store) Answer(_ context.Context, from string, request []byte) ([]byte, 
 }
 
 // needRoom is the second byte of a nodemsg.Verify request for room at the server's limit. An account's ID
-// follows, and optionally roomPadding bytes. The reply is 1 if the other node has closed a connection.
+// follows. The reply is 1 if the other node has closed a connection.
 // Never reuse the lower values, which had other meanings.
 const needRoom = 3
-
-// roomPadding is the number of empty bytes that nodes of 0.18.0 still append.
-const roomPadding = 32
 
 // roomMaker returns the connpool.Options.MakeRoom of a backend. It does not wait for slow nodes once one
 // has made room.
@@ -63,9 +60,6 @@ func (s *Store) answerRoom(r *nodemsg.Reader) ([]byte, error) {
 	}
 	var id mailbox.AccountID
 	r.Fill(id[:])
-	if r.Len() > 0 {
-		r.Bytes(roomPadding)
-	}
 	if err := r.End(); err != nil {
 		return nil, err
 	}

@@ -9,16 +9,16 @@ import (
 	"github.com/starling-mail/starling/mailbox"
 )
 
-// TestRoomRequestPadding: the padding may be missing, but a request of any other length is malformed.
-func TestRoomRequestPadding(t *testing.T) {
+// TestRoomRequestLength: a request that is too short or too long is malformed.
+func TestRoomRequestLength(t *testing.T) {
 	var s Store
 	id := mailbox.NewAccountID()
-	request := slices.Concat([]byte{nodemsg.Verify, needRoom}, id[:], make([]byte, roomPadding+1))
+	request := slices.Concat([]byte{nodemsg.Verify, needRoom}, id[:], make([]byte, 1))
 	bare := 2 + len(id)
 	for size := range len(request) + 1 {
 		reply, err := s.Answer(t.Context(), "n2", request[:size])
 		answered := err == nil && bytes.Equal(reply, []byte{0})
-		if answered != (size == bare || size == bare+roomPadding) {
+		if answered != (size == bare) {
 			t.Errorf("%d bytes: got %v, %v", size, reply, err)
 		}
 	}
