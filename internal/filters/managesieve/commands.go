@@ -6,6 +6,7 @@ import (
 	"strconv"
 
 	"github.com/starling-mail/starling/internal/filters"
+	"github.com/starling-mail/starling/internal/format/sievewire"
 )
 
 // A command writes the data of its answer, and leaves the status to the caller.
@@ -48,7 +49,7 @@ func (s *Session) checkScript(_ context.Context, args []string) error {
 
 // haveSpace implements RFC 5804 §2.5.
 func (s *Session) haveSpace(ctx context.Context, args []string) error {
-	if !isNumber(args[1]) {
+	if !sievewire.IsNumber(args[1]) {
 		return &filters.Error{Reason: filters.InvalidScript, Text: "the size must be a number"}
 	}
 	size, _ := strconv.ParseInt(args[1], 10, 64) // too many digits give the largest number
@@ -62,7 +63,7 @@ func (s *Session) listScripts(ctx context.Context, _ []string) error {
 		return err
 	}
 	for _, name := range scripts.Names() {
-		line := encode(name)
+		line := sievewire.String(name)
 		if name == scripts.Active {
 			line += " ACTIVE"
 		}
@@ -84,7 +85,7 @@ func (s *Session) getScript(ctx context.Context, args []string) error {
 	if !exists {
 		return &filters.Error{Reason: filters.NonExistent, Text: fmt.Sprintf("there is no script %q", args[0])}
 	}
-	s.say(literal(text))
+	s.say(sievewire.Literal(text))
 	return nil
 }
 

@@ -6,9 +6,9 @@ import (
 	"slices"
 	"strconv"
 	"strings"
-	"unicode/utf8"
 
 	"github.com/starling-mail/starling/internal/filters"
+	"github.com/starling-mail/starling/internal/format/sievewire"
 	"github.com/starling-mail/starling/internal/sieve"
 )
 
@@ -25,9 +25,9 @@ func no(text string) status { return status{result: "NO", text: text} }
 
 func (s status) String() string {
 	if s.code == "" {
-		return s.result + " " + encode(s.text)
+		return s.result + " " + sievewire.String(s.text)
 	}
-	return fmt.Sprintf("%s (%s) %s", s.result, s.code, encode(s.text))
+	return fmt.Sprintf("%s (%s) %s", s.result, s.code, sievewire.String(s.text))
 }
 
 // responseCodes has the refusals that a client can tell apart.
@@ -51,22 +51,6 @@ func (s *Session) statusOf(command string, err error) status {
 	return status{result: "NO", code: "TRYLATER", text: "The scripts are not available now, try again later"}
 }
 
-// maxQuoted is the length of the longest quoted string, without its quotes (RFC 5804 §4).
-const maxQuoted = 1024
-
-var escaper = strings.NewReplacer(`\`, `\\`, `"`, `\"`)
-
-// encode returns a quoted string if possible, because Net_Sieve understands no literals as names.
-func encode(text string) string {
-	escaped := escaper.Replace(text)
-	if len(escaped) > maxQuoted || strings.ContainsAny(text, "\r\n\x00") || !utf8.ValidString(text) {
-		return literal(text)
-	}
-	return `"` + escaped + `"`
-}
-
-func literal(text string) string { return fmt.Sprintf("{%d}\r\n%s", len(text), text) }
-
 // maxRedirects is the number of addresses to which package sieve lets one mail be redirected.
 const maxRedirects = 4
 
@@ -89,4 +73,6 @@ func Capabilities(canSend bool) []string {
 	return append(lines, capability("MAXREDIRECTS", strconv.Itoa(redirects)), capability("VERSION", "1.0"))
 }
 
-func capability(name, value string) string { return encode(name) + " " + encode(value) }
+func capability(name, value string) string {
+	return sievewire.String(name) + " " + sievewire.String(value)
+}

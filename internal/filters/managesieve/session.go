@@ -8,6 +8,7 @@ import (
 	"strings"
 
 	"github.com/starling-mail/starling/internal/filters"
+	"github.com/starling-mail/starling/internal/format/sievewire"
 	"github.com/starling-mail/starling/mailbox"
 )
 
@@ -27,7 +28,7 @@ type Session struct {
 func (s *Session) Serve(ctx context.Context, conn io.ReadWriter) error {
 	s.w = bufio.NewWriter(conn)
 	err := s.serve(ctx, bufio.NewReaderSize(flushingReader{conn, s.w}, maxLine))
-	if errors.Is(err, errLongLine) || errors.Is(err, errLongLiteral) {
+	if errors.Is(err, errLongLine) || errors.Is(err, sievewire.ErrTooLong) {
 		s.say(status{result: "BYE", text: err.Error()}.String())
 	}
 	flushErr := s.w.Flush()
@@ -39,18 +40,18 @@ func (s *Session) Serve(ctx context.Context, conn io.ReadWriter) error {
 
 func (s *Session) serve(ctx context.Context, r *bufio.Reader) error {
 	for ctx.Err() == nil {
-		req, err := readRequest(r)
+		words, err := readCommand(r)
+		if fault, ok := errors.AsType[sievewire.SyntaxError](err); ok {
+			s.say(no(string(fault)).String())
+			continue
+		}
 		if err != nil {
 			return err
 		}
-		if req.fault != "" {
-			s.say(no(req.fault).String())
+		if len(words) == 0 {
 			continue
 		}
-		if len(req.words) == 0 {
-			continue
-		}
-		name, args := strings.ToUpper(req.words[0]), req.words[1:]
+		name, args := strings.ToUpper(words[0]), words[1:]
 		answer, err := s.run(ctx, name, args)
 		if err != nil {
 			return err
@@ -70,7 +71,7 @@ func (s *Session) run(ctx context.Context, name string, args []string) (status, 
 	case name == "AUTHENTICATE" || name == "STARTTLS": // RFC 5804 §2.1 and §2.2
 		return no(name + " is not allowed after the login"), nil
 	case name == "NOOP" && len(args) == 1: // RFC 5804 §2.13
-		return status{result: "OK", code: "TAG " + encode(args[0]), text: done.text}, nil
+		return status{result: "OK", code: "TAG " + sievewire.String(args[0]), text: done.text}, nil
 	case !known:
 		return no("Unknown command"), nil
 	case len(args) != c.arguments:

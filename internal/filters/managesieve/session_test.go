@@ -13,6 +13,7 @@ import (
 	"github.com/rs/zerolog"
 
 	"github.com/starling-mail/starling/internal/filters"
+	"github.com/starling-mail/starling/internal/format/sievewire"
 	"github.com/starling-mail/starling/internal/mailstore"
 	"github.com/starling-mail/starling/internal/mailstore/semantics"
 	"github.com/starling-mail/starling/internal/sieve"
@@ -188,7 +189,7 @@ func TestEnds(t *testing.T) {
 		"\r\nlogout\r\nNOOP\r\n":              {"OK \"Done\"\r\n", nil},
 		"NOOP\r\n" + put("x", "keep;"):        {"OK \"Done\"\r\n", io.EOF},
 		"PUTSCRIPT \"x\" {100+}\r\nkeep;\r\n": {"", io.EOF},
-		"NOOP {99999999999+}\r\n":             {"BYE \"a literal is too long\"\r\n", errLongLiteral},
+		"NOOP {99999999999+}\r\n":             {"BYE \"a literal is too long\"\r\n", sievewire.ErrTooLong},
 		strings.Repeat("x", maxLine) + "\r\n": {"BYE \"a line is too long\"\r\n", errLongLine},
 	} {
 		s, stored := newSession()

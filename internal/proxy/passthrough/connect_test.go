@@ -155,7 +155,7 @@ func TestCommandHasOneLimit(t *testing.T) {
 	} {
 		in := &lineConn{r: bufio.NewReader(strings.NewReader(input))}
 		line, _ := in.line()
-		if _, err := in.readStrings(line); err != want {
+		if _, err := in.readStrings(line, strict); err != want {
 			t.Errorf("%d bytes: %v", len(input), err)
 		}
 	}

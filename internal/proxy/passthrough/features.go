@@ -7,6 +7,8 @@ import (
 	"strings"
 	"sync"
 	"time"
+
+	"github.com/starling-mail/starling/internal/format/sievewire"
 )
 
 const (
@@ -144,7 +146,7 @@ func common(a, b []string) []string {
 		case upper == `"SIEVE"` || upper == `"NOTIFY"`:
 			theirs = unquoted(theirs)
 			mine = slices.DeleteFunc(unquoted(mine), func(word string) bool { return !has(theirs, word) })
-			both = append(both, name+" "+quote(strings.Join(mine, " ")))
+			both = append(both, name+" "+sievewire.Quote(strings.Join(mine, " ")))
 		}
 	}
 	return both

@@ -9,10 +9,10 @@ import (
 	"io"
 	"net"
 	"slices"
-	"strconv"
 	"strings"
 
 	"github.com/starling-mail/starling/internal/auth"
+	"github.com/starling-mail/starling/internal/format/sievewire"
 	"github.com/starling-mail/starling/internal/frontend"
 )
 
@@ -25,10 +25,7 @@ const maxStrings = 10
 // maxResponse limits the lines of one response of a server.
 const maxResponse = 1000
 
-const (
-	tooLong    frontend.Reason = "a line is too long"
-	openString frontend.Reason = "a string has no end"
-)
+const tooLong frontend.Reason = "a line is too long"
 
 // A lineConn is a connection on which commands and responses are lines.
 type lineConn struct {
@@ -44,16 +41,14 @@ func newLineConn(c net.Conn) *lineConn {
 }
 
 // line reads a line without its end.
-func (t *lineConn) line() (string, error) { return t.lineUpTo(maxLine) }
-
-func (t *lineConn) lineUpTo(limit int) (string, error) {
+func (t *lineConn) line() (string, error) {
 	var parts [][]byte // a growing buffer would leave garbage of several times the size
 	size := 0
 	for {
 		part, err := t.r.ReadSlice('\n')
 		size += len(part)
 		switch {
-		case size > limit+len("\r\n"):
+		case size > maxLine+len("\r\n"):
 			return "", tooLong
 		case err == nil:
 			line := bytes.Join(append(parts, part), nil)
@@ -164,75 +159,14 @@ func expect(r response, err error) error {
 	return err
 }
 
-// readStrings splits a line of ManageSieve into its strings and words (RFC 5804 §1.2). It reads the
-// literals to which the line refers.
-func (t *lineConn) readStrings(line string) ([]string, error) {
-	var list []string
-	room := maxLine - len(line) // for literals and the lines after them
-	for {
-		if len(list) > maxStrings {
-			return nil, tooLong
-		}
-		line = strings.TrimLeft(line, " ")
-		if line == "" {
-			return list, nil
-		}
-		var word string
-		var err error
-		switch line[0] {
-		case '"':
-			word, line, err = cutQuoted(line)
-		case '{':
-			word, line, err = t.readLiteral(line, room)
-			room -= len(word) + len(line)
-		default:
-			word, line, _ = strings.Cut(line, " ")
-		}
-		if err != nil {
-			return nil, err
-		}
-		list = append(list, word)
+// readStrings splits a line of ManageSieve into its words. It reads the literals to which the line refers.
+func (t *lineConn) readStrings(line string, lenient bool) ([]string, error) {
+	reader := sievewire.Reader{In: t.r, ReadLine: t.line, MaxWords: maxStrings, KeptLiteral: maxLine, MaxSize: maxLine, Lenient: lenient}
+	words, err := reader.Words(line)
+	if errors.Is(err, sievewire.ErrTooLong) {
+		return nil, tooLong
 	}
-}
-
-// cutQuoted returns the content of the quoted string with which line begins, and the rest.
-func cutQuoted(line string) (content, rest string, err error) {
-	var b strings.Builder
-	for i := 1; i < len(line); i++ {
-		if line[i] == '"' {
-			return b.String(), line[i+1:], nil
-		}
-		if line[i] == '\\' && i+1 < len(line) {
-			i++
-		}
-		b.WriteByte(line[i])
-	}
-	return "", "", openString
-}
-
-// readLiteral reads the literal that a header such as {12+} announces, and the line after it. Both
-// together may have room bytes.
-func (t *lineConn) readLiteral(header string, room int) (literal, next string, err error) {
-	digits, closed := strings.CutSuffix(header[1:], "}")
-	size, err := strconv.ParseUint(strings.TrimSuffix(digits, "+"), 10, 31)
-	if !closed || err != nil || int(size) > room {
-		return "", "", tooLong
-	}
-	// The buffer grows with the data, so that a header alone takes no memory.
-	data, err := io.ReadAll(io.LimitReader(t.r, int64(size)))
-	if err != nil {
-		return "", "", err
-	}
-	if len(data) < int(size) {
-		return "", "", io.ErrUnexpectedEOF
-	}
-	next, err = t.lineUpTo(room - len(data))
-	return string(data), next, err
-}
-
-// quote returns a string of ManageSieve.
-func quote(s string) string {
-	return `"` + strings.NewReplacer(`\`, `\\`, `"`, `\"`, "\r", " ", "\n", " ").Replace(s) + `"`
+	return words, err
 }
 
 // fields finds the value of a capability whose name is the first word. The names have any letter case.

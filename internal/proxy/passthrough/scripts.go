@@ -3,10 +3,10 @@ package passthrough
 import (
 	"context"
 	"errors"
-	"io"
-	"strconv"
 	"strings"
 	"time"
+
+	"github.com/starling-mail/starling/internal/format/sievewire"
 )
 
 // Scripts are those of one user on a ManageSieve server.
@@ -66,7 +66,7 @@ func readScripts(s *lineConn, maxSize int64) (Scripts, error) {
 func listScripts(s *lineConn) (names []string, active string, err error) {
 	r, err := s.do("LISTSCRIPTS", readSieve)
 	for err == nil && r.challenge { // like a challenge, each line of the list begins with a string
-		words, syntaxErr := s.readStrings(r.lines[0])
+		words, syntaxErr := s.readStrings(r.lines[0], lenient)
 		if syntaxErr != nil {
 			return nil, "", syntaxErr
 		}
@@ -87,60 +87,38 @@ var errScriptSize = errors.New("the script is too large")
 
 // getScript sends GETSCRIPT (RFC 5804 §2.9).
 func getScript(s *lineConn, name string, maxSize int64) (text string, err error) {
-	var size int64
 	readAnswer := func(s *lineConn) (response, error) {
 		first, err := s.r.Peek(1)
-		switch {
-		case err != nil:
-			return response{}, err
-		case first[0] == '{':
-			text, size, err = readScriptLiteral(s, maxSize)
-		case first[0] == '"':
-			text, err = readQuotedLine(s)
-			size = int64(len(text))
+		if err == nil && (first[0] == '{' || first[0] == '"') {
+			text, err = readScript(s, maxSize+1)
 		}
 		if err != nil {
 			return response{}, err
 		}
 		return readSieve(s)
 	}
-	if err := expect(s.do("GETSCRIPT "+quote(name), readAnswer)); err != nil {
+	if err := expect(s.do("GETSCRIPT "+sievewire.Quote(name), readAnswer)); err != nil {
 		return "", err
 	}
-	if size > maxSize {
+	if int64(len(text)) > maxSize {
 		return "", errScriptSize
 	}
 	return text, nil
 }
 
-// readScriptLiteral reads a line with a literal, of which it returns at most maxSize bytes.
-func readScriptLiteral(s *lineConn, maxSize int64) (text string, size int64, err error) {
-	header, err := s.line()
-	if err != nil {
-		return "", 0, err
-	}
-	parsed, err := strconv.ParseUint(strings.Trim(header, "{+}"), 10, 32)
-	if err != nil {
-		return "", 0, err
-	}
-	size = int64(parsed)
-	var kept strings.Builder
-	n, err := io.CopyN(&kept, s.r, min(size, maxSize))
-	if err != nil {
-		return "", 0, err
-	}
-	if _, err := io.CopyN(io.Discard, s.r, size-n); err != nil {
-		return "", 0, err
-	}
-	_, err = s.line()
-	return kept.String(), size, err
-}
-
-func readQuotedLine(s *lineConn) (string, error) {
+// readScript reads a line that begins with a string. Of a literal, it returns at most kept bytes.
+func readScript(s *lineConn, kept int64) (string, error) {
 	line, err := s.line()
 	if err != nil {
 		return "", err
 	}
-	text, _, err := cutQuoted(line)
-	return text, err
+	if _, digits := sievewire.CutLiteralHeader(line); line[0] == '{' && digits == "" {
+		return "", errors.New("the server's literal is malformed")
+	}
+	reader := sievewire.Reader{In: s.r, ReadLine: s.line, MaxWords: maxStrings, KeptLiteral: kept, Lenient: true}
+	words, err := reader.Words(line)
+	if err != nil {
+		return "", err
+	}
+	return words[0], nil
 }

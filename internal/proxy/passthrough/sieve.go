@@ -3,14 +3,20 @@ package passthrough
 import (
 	"cmp"
 	"context"
+	"errors"
 	"fmt"
 	"strings"
+
+	"github.com/starling-mail/starling/internal/format/sievewire"
 )
 
 // sieve is ManageSieve (RFC 5804).
 type sieve struct{}
 
-var sieveRefusals = refusals{wrong: "NO", later: "NO (TRYLATER)", mechanism: "NO", syntax: "NO", text: quote}
+// Clients must keep to the grammar, as they must after the login. Servers need not.
+const strict, lenient = false, true
+
+var sieveRefusals = refusals{wrong: "NO", later: "NO (TRYLATER)", mechanism: "NO", syntax: "NO", text: sievewire.Quote}
 
 // sieveLoginCapabilities concern the connection and the login, which the proxy handles itself. So
 // clients do not get those of the servers.
@@ -35,7 +41,7 @@ func (sieve) capabilities(c *client) []string {
 	if c.mayLogin() {
 		mechanisms = strings.Join(c.srv.o.Mechanisms(), " ")
 	}
-	lines = append(lines, `"SASL" `+quote(mechanisms))
+	lines = append(lines, `"SASL" `+sievewire.Quote(mechanisms))
 	if c.offersTLS() {
 		lines = append(lines, `"STARTTLS"`)
 	}
@@ -43,7 +49,11 @@ func (sieve) capabilities(c *client) []string {
 }
 
 func (p sieve) command(c *client, line string) error {
-	words, err := c.readStrings(line)
+	words, err := c.readStrings(line, strict)
+	if fault, ok := errors.AsType[sievewire.SyntaxError](err); ok {
+		c.faults++
+		return c.say("NO " + sievewire.Quote(string(fault)))
+	}
 	if err != nil {
 		return err
 	}
@@ -56,7 +66,7 @@ func (p sieve) command(c *client, line string) error {
 		return errQuit
 	case name == "NOOP":
 		if len(words) > 1 {
-			return c.say("OK (TAG " + quote(words[1]) + `) "Done"`)
+			return c.say("OK (TAG " + sievewire.String(words[1]) + `) "Done"`)
 		}
 		return c.say(`OK "Done"`)
 	case name == "CAPABILITY":
@@ -87,14 +97,17 @@ func (sieve) authenticate(c *client, mechanism string, initial []string) error {
 		}
 	}
 	r, err := c.authenticate(mechanism, first, func(challenge string) (string, error) {
-		if err := c.say(quote(challenge)); err != nil {
+		if err := c.say(sievewire.Quote(challenge)); err != nil {
 			return "", err
 		}
 		line, err := c.line()
 		if err != nil {
 			return "", err
 		}
-		words, err := c.readStrings(line)
+		words, err := c.readStrings(line, strict)
+		if _, isSyntax := errors.AsType[sievewire.SyntaxError](err); isSyntax {
+			return "", errCancelled
+		}
 		if err != nil || len(words) != 1 {
 			return "", cmp.Or(err, errCancelled)
 		}
@@ -109,13 +122,13 @@ func readSieve(s *lineConn) (response, error) {
 	if err != nil {
 		return response{}, err
 	}
-	header := strings.LastIndexByte(line, '{')
-	if header >= 0 && strings.HasSuffix(line, "}") {
-		words, err := s.readStrings(line[header:])
+	start, digits := sievewire.CutLiteralHeader(line)
+	if digits != "" {
+		words, err := s.readStrings(line[len(start):], lenient)
 		if err != nil {
 			return response{}, err
 		}
-		line = line[:header] + quoteAll(words)
+		line = start + quoteAll(words)
 	}
 	status, rest, _ := strings.Cut(strings.ToUpper(line), " ")
 	return response{
@@ -134,9 +147,9 @@ func quoteAll(words []string) string {
 		case word == ")":
 			b.WriteString(word)
 		case i > 0:
-			b.WriteString(" " + quote(word))
+			b.WriteString(" " + sievewire.Quote(word))
 		default:
-			b.WriteString(quote(word))
+			b.WriteString(sievewire.Quote(word))
 		}
 	}
 	return b.String()
@@ -178,7 +191,7 @@ func (sieve) login(_ context.Context, s *server, c *client) (response, error) {
 	}
 	offered, _ := fields(s.features, `"SASL"`)
 	mechanism, messages := s.saslFor(unquoted(offered))
-	command := "AUTHENTICATE " + quote(mechanism)
+	command := "AUTHENTICATE " + sievewire.Quote(mechanism)
 	if len(messages) == 1 {
 		s.sentCredentials = true
 		return s.exchangeLines(withLiteral(command+" ", messages[0]), nil, `""`, readSieve)
