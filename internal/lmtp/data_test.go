@@ -8,7 +8,7 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/starling-mail/starling/internal/format/smtpdata"
+	"github.com/starling-mail/starling/internal/format/smtpclient"
 )
 
 // TestLineEndsAndDots: any number of CRs may precede the end of a line, and the next command is found.
@@ -35,7 +35,7 @@ func TestLineEndsAndDots(t *testing.T) {
 	}
 }
 
-// FuzzData: dataReader reads the message that smtpdata.Write has written, and no byte more.
+// FuzzData: dataReader reads the message that smtpclient.WriteData has written, and no byte more.
 func FuzzData(f *testing.F) {
 	for _, seed := range []string{"", ".", "a\r\r\n.\r\n", "\n.\n..\r", strings.Repeat("x", 15) + "\r\n.\r\n"} {
 		f.Add(seed)
@@ -44,7 +44,7 @@ func FuzzData(f *testing.F) {
 		io.Copy(io.Discard, dataReader(bufio.NewReaderSize(strings.NewReader(text), 16)))
 		want, _ := io.ReadAll(crlfReader(strings.NewReader(text)))
 		var wire bytes.Buffer
-		if err := smtpdata.Write(&wire, bytes.NewReader(want)); err != nil {
+		if err := smtpclient.WriteData(&wire, bytes.NewReader(want)); err != nil {
 			t.Fatal(err)
 		}
 		if len(want) > 0 && !bytes.HasSuffix(want, []byte("\n")) {

@@ -9,7 +9,7 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/starling-mail/starling/internal/format/smtpdata"
+	"github.com/starling-mail/starling/internal/format/smtpclient"
 	"github.com/starling-mail/starling/internal/frontend/clientstage"
 	"github.com/starling-mail/starling/internal/mailstore"
 	"github.com/starling-mail/starling/mailbox"
@@ -107,7 +107,7 @@ func TestDotsAtEachPosition(t *testing.T) {
 				wire = message
 			} else {
 				var written strings.Builder
-				if err := smtpdata.Write(&written, strings.NewReader(message)); err != nil || written.String() != wire+".\r\n" {
+				if err := smtpclient.WriteData(&written, strings.NewReader(message)); err != nil || written.String() != wire+".\r\n" {
 					t.Errorf("after %d bytes: wrote %q, %v", length, strings.TrimLeft(written.String(), "x"), err)
 				}
 			}

@@ -1,13 +1,11 @@
 package lmtp
 
 import (
-	"bufio"
 	"cmp"
 	"context"
 	"crypto/tls"
 	"errors"
 	"fmt"
-	"io"
 	"net"
 	"net/textproto"
 	"os"
@@ -18,7 +16,7 @@ import (
 
 	"github.com/emersion/go-smtp"
 
-	"github.com/starling-mail/starling/internal/format/smtpdata"
+	"github.com/starling-mail/starling/internal/format/smtpclient"
 	"github.com/starling-mail/starling/internal/frontend/ending"
 	"github.com/starling-mail/starling/internal/lmtp/lmtpreply"
 	"github.com/starling-mail/starling/internal/network/fence"
@@ -50,13 +48,9 @@ type hop struct {
 	socketMu sync.Mutex
 	socket   net.Conn // below conn; nil before the dial and after closeSocket
 
-	conn  net.Conn
-	limit io.LimitedReader // of conn, for one reply
-	in    *textproto.Reader
+	conn net.Conn
+	text *smtpclient.Conn // on conn
 }
-
-// maxReply limits a reply of the server, in bytes.
-const maxReply = 64 << 10
 
 // viaWord begins the second argument of LHLO between nodes: the IDs of the Servers that the mail
 // has passed.
@@ -191,7 +185,7 @@ func (h *hop) endedHere() bool {
 
 // report passes the result for a recipient to its route.
 func (h *hop) report(r *Route, err error) {
-	if r.Result == nil || errors.Is(err, errLineBreak) {
+	if r.Result == nil || errors.Is(err, smtpclient.ErrLineBreak) {
 		return
 	}
 	_, refused := errors.AsType[*smtp.SMTPError](err)
@@ -241,19 +235,11 @@ func (h *hop) greet(s *Server, r *Route, t trace) (map[string]bool, error) {
 	return h.hello(hello)
 }
 
-func (h *hop) listen() {
-	h.limit.R = h.tapReplies(h.conn)
-	h.in = textproto.NewReader(bufio.NewReader(&h.limit))
-}
+func (h *hop) listen() { h.text = smtpclient.New(h.tapReplies(h.conn), h) }
 
 func (h *hop) hello(command string) (map[string]bool, error) {
 	text, err := h.do(2, command)
-	extensions := map[string]bool{}
-	for _, line := range strings.Split(text, "\n")[1:] {
-		name, _, _ := strings.Cut(line, " ")
-		extensions[strings.ToUpper(name)] = true
-	}
-	return extensions, err
+	return smtpclient.Extensions(text), err
 }
 
 func (h *hop) Write(p []byte) (int, error) {
@@ -295,16 +281,13 @@ func (h *hop) offer(command string) error {
 	return err
 }
 
-// errLineBreak fails one command. The hop goes on, because nothing was sent.
-var errLineBreak = errors.New("an argument for the server contains a line break")
-
 func (h *hop) writeCommand(command string) error {
-	if strings.ContainsAny(command, "\r\n") {
-		return errLineBreak
+	if err := context.Cause(h.ctx); err != nil { // there may never have been a connection
+		return err
 	}
 	h.tap().Resume(tracing.Command, tracing.Response)
-	_, err := io.WriteString(h, command+"\r\n")
-	if err != nil {
+	err := h.text.Send(command)
+	if err != nil && !errors.Is(err, smtpclient.ErrLineBreak) {
 		h.end(err)
 	}
 	return err
@@ -325,20 +308,19 @@ func (h *hop) reply(want int) (string, error) {
 
 // readReply is reply with the codes that end the hop.
 func (h *hop) readReply(want int, fatalCodes []int) (string, error) {
-	h.limit.N = maxReply
 	h.conn.SetDeadline(time.Now().Add(h.timeout))
-	code, text, err := h.in.ReadResponse(want)
+	text, err := h.text.Reply(want)
 	if err == nil {
 		return text, nil
 	}
-	_, isReply := errors.AsType[*textproto.Error](err)
-	refused := isReply && 400 <= code && code <= 599
-	if !refused || slices.Contains(fatalCodes, code) {
+	reply, isReply := errors.AsType[*textproto.Error](err)
+	refused := isReply && 400 <= reply.Code && reply.Code <= 599
+	if !refused || slices.Contains(fatalCodes, reply.Code) {
 		h.tap().Closed(err.Error())
 		h.end(err)
 		return "", context.Cause(h.ctx)
 	}
-	return "", &lmtpreply.Refusal{SMTPError: parseRefusal(code, text), Envelope: h.envelope}
+	return "", &lmtpreply.Refusal{SMTPError: parseRefusal(reply.Code, text), Envelope: h.envelope}
 }
 
 // parseRefusal separates the enhanced code from the text of a reply. Cyrus has it only in the last line.
@@ -375,7 +357,7 @@ func (h *hop) send(m mail) map[string]error {
 	_, err := h.do(3, "DATA")
 	answered()
 	if err == nil {
-		err = smtpdata.Write(h, m.forwarded())
+		err = smtpclient.WriteData(h, m.forwarded())
 	}
 	errs := make(map[string]error)
 	if err != nil {

@@ -126,7 +126,7 @@ func (p *Proxy) probeLMTP(socket net.Conn, config *tls.Config) error {
 	}
 	text, err := greetLMTP(socket, config, cmp.Or(hostname, "localhost"))
 	if err == nil {
-		text.PrintfLine("QUIT") // the result is known
+		text.Send("QUIT") // the result is known
 	}
 	return err
 }

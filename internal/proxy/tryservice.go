@@ -4,12 +4,9 @@ import (
 	"cmp"
 	"context"
 	"crypto/tls"
-	"errors"
-	"io"
 	"net"
-	"net/textproto"
-	"strings"
 
+	"github.com/starling-mail/starling/internal/format/smtpclient"
 	"github.com/starling-mail/starling/internal/proxy/imapclient"
 	"github.com/starling-mail/starling/internal/proxy/passthrough"
 )
@@ -99,54 +96,32 @@ func offerRecipient(socket net.Conn, config *tls.Config, hostname, recipient str
 		return err
 	}
 	for _, command := range []string{"MAIL FROM:<>", "RCPT TO:<" + recipient + ">"} {
-		if _, err := askLMTP(text, command); err != nil {
+		if _, err := text.Do(positiveReply, command); err != nil {
 			return err
 		}
 	}
-	askLMTP(text, "QUIT") // the result is known
+	text.Do(positiveReply, "QUIT") // the result is known
 	return nil
 }
 
-const (
-	// positiveReply is the first digit of an LMTP server's consent.
-	positiveReply = 2
-	// maxLMTPReplies limits all replies on a connection that sends no message, in bytes.
-	maxLMTPReplies = 256 << 10
-)
+// positiveReply is the first digit of an LMTP server's consent.
+const positiveReply = 2
 
 // greetLMTP reads the greeting, sends LHLO, and begins TLS if the server offers it. config may be nil.
-func greetLMTP(socket net.Conn, config *tls.Config, hostname string) (*textproto.Conn, error) {
-	text := limitedText(socket)
-	if _, _, err := text.ReadResponse(positiveReply); err != nil {
+func greetLMTP(socket net.Conn, config *tls.Config, hostname string) (*smtpclient.Conn, error) {
+	text := smtpclient.New(socket, socket)
+	if _, err := text.Reply(positiveReply); err != nil {
 		return nil, err
 	}
-	extensions, err := askLMTP(text, "LHLO "+hostname)
-	if err != nil || config == nil || !strings.Contains(strings.ToUpper(extensions), "\nSTARTTLS") {
+	reply, err := text.Do(positiveReply, "LHLO "+hostname)
+	if err != nil || config == nil || !smtpclient.Extensions(reply)["STARTTLS"] {
 		return text, err
 	}
-	if _, err := askLMTP(text, "STARTTLS"); err != nil {
+	if _, err := text.Do(positiveReply, "STARTTLS"); err != nil {
 		return nil, err
 	}
-	text = limitedText(tls.Client(socket, config))
-	_, err = askLMTP(text, "LHLO "+hostname)
+	encrypted := tls.Client(socket, config)
+	text = smtpclient.New(encrypted, encrypted)
+	_, err = text.Do(positiveReply, "LHLO "+hostname)
 	return text, err
-}
-
-func limitedText(socket net.Conn) *textproto.Conn {
-	return textproto.NewConn(struct {
-		io.Reader
-		io.WriteCloser
-	}{io.LimitReader(socket, maxLMTPReplies), socket})
-}
-
-// askLMTP sends a command, and returns the text of a positive reply.
-func askLMTP(text *textproto.Conn, command string) (string, error) {
-	if strings.ContainsAny(command, "\r\n") {
-		return "", errors.New("an argument for the server contains a line break")
-	}
-	if err := text.PrintfLine("%s", command); err != nil {
-		return "", err
-	}
-	_, reply, err := text.ReadResponse(positiveReply)
-	return reply, err
 }

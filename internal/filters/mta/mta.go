@@ -15,11 +15,8 @@ import (
 	"time"
 	"unicode"
 
-	"github.com/starling-mail/starling/internal/format/smtpdata"
+	"github.com/starling-mail/starling/internal/format/smtpclient"
 )
-
-// maxReplies limits the bytes of all replies in one connection.
-const maxReplies = 256 << 10
 
 // A Client sends mail to one MTA. Any number of goroutines may use it.
 type Client struct {
@@ -51,7 +48,7 @@ type Transaction struct {
 	budget    *Budget
 	user      string
 	conn      net.Conn // nil if there is none, or it has failed
-	text      *textproto.Conn
+	text      *smtpclient.Conn
 	lacksUTF8 bool // the MTA does not offer SMTPUTF8
 }
 
@@ -109,10 +106,7 @@ func (t *Transaction) connect(ctx context.Context) *Error {
 		return t.fail(ctx, stepConnect, "", err)
 	}
 	t.conn = conn
-	t.text = textproto.NewConn(struct {
-		io.Reader
-		io.WriteCloser
-	}{io.LimitReader(conn, maxReplies), conn})
+	t.text = smtpclient.New(conn, conn)
 	return nil
 }
 
@@ -124,19 +118,20 @@ func (t *Transaction) watch(ctx context.Context) (stop func() bool) {
 
 // sendSender greets the MTA, and sends MAIL.
 func (t *Transaction) sendSender(ctx context.Context, e Envelope) *Error {
-	_, _, err := t.text.ReadResponse(220)
+	_, err := t.text.Reply(220)
 	if err != nil {
 		return t.fail(ctx, stepGreeting, "", err)
 	}
-	extensions, err := t.command(250, "EHLO "+t.client.Hostname)
+	reply, err := t.command(250, "EHLO "+t.client.Hostname)
 	if err != nil {
 		return t.fail(ctx, stepEHLO, "", err)
 	}
+	extensions := smtpclient.Extensions(reply)
 	command := "MAIL FROM:<" + e.From + ">"
-	if offers(extensions, "8BITMIME") {
+	if extensions["8BITMIME"] {
 		command += " BODY=8BITMIME" // RFC 6152
 	}
-	t.lacksUTF8 = !offers(extensions, "SMTPUTF8")
+	t.lacksUTF8 = !extensions["SMTPUTF8"]
 	if t.lacksUTF8 && !isASCII(e.From) {
 		return &Error{Step: stepMail, Err: errNoUTF8}
 	}
@@ -172,9 +167,9 @@ func (t *Transaction) Send(ctx context.Context, text io.Reader) *Error {
 	if err != nil {
 		return t.fail(ctx, stepData, "", err)
 	}
-	err = smtpdata.Write(t.conn, text)
+	err = smtpclient.WriteData(t.conn, text)
 	if err == nil {
-		_, _, err = t.text.ReadResponse(250)
+		_, err = t.text.Reply(250)
 	}
 	if err != nil {
 		return t.fail(ctx, stepText, "", err)
@@ -190,7 +185,7 @@ func (t *Transaction) Close() {
 	}
 	const quitTime = 100 * time.Millisecond // a healthy socket has room at once
 	t.conn.SetDeadline(time.Now().Add(quitTime))
-	t.text.PrintfLine("QUIT")
+	t.text.Send("QUIT")
 	t.conn.Close()
 }
 
@@ -199,12 +194,7 @@ func (t *Transaction) command(expected int, line string) (string, error) {
 	if strings.ContainsFunc(line, unicode.IsControl) {
 		return "", errControl
 	}
-	err := t.text.PrintfLine("%s", line)
-	if err != nil {
-		return "", err
-	}
-	_, text, err := t.text.ReadResponse(expected)
-	return text, err
+	return t.text.Do(expected, line)
 }
 
 // fail returns the Error for a failed step. to is the recipient of RCPT.
@@ -232,17 +222,6 @@ func (t *Transaction) fail(ctx context.Context, step, to string, cause error) *E
 func (t *Transaction) report(err *Error, to string) *Error {
 	t.client.health.failed(err, to, t.user)
 	return err
-}
-
-// offers reports whether the reply to EHLO has an extension without parameters.
-func offers(reply, extension string) bool {
-	_, extensions, _ := strings.Cut(reply, "\n")
-	for line := range strings.Lines(extensions) {
-		if strings.EqualFold(strings.TrimSpace(line), extension) {
-			return true
-		}
-	}
-	return false
 }
 
 func isASCII(s string) bool {

@@ -101,7 +101,7 @@ func TestLostConnectionRefusesAcceptedRecipients(t *testing.T) {
 
 func TestEndlessReply(t *testing.T) {
 	c, sink := newClient(t)
-	sink.Reply(smtpsink.Greeting, strings.Repeat("220-more\r\n", maxReplies/5)+"220 end")
+	sink.Reply(smtpsink.Greeting, strings.Repeat("220-more\r\n", 1<<16)+"220 end")
 	err := sendTo(t, c, ann)
 	if err == nil || err.Step != stepGreeting {
 		t.Errorf("got %v, want an error in the greeting", err)

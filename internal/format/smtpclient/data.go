@@ -1,14 +1,13 @@
-// Package smtpdata writes the text that follows the command DATA of SMTP and LMTP.
-package smtpdata
+package smtpclient
 
 import (
 	"bufio"
 	"io"
 )
 
-// Write writes a message in which each LF follows a CR, and the final dot (RFC 5321 §4.5.2). The writer of
+// WriteData writes a message in which each LF follows a CR, and the final dot (RFC 5321 §4.5.2). The writer of
 // net/textproto turns CR CR LF into CR CR CR LF. After an error the message has no end.
-func Write(to io.Writer, message io.Reader) error {
+func WriteData(to io.Writer, message io.Reader) error {
 	r, w := bufio.NewReader(message), bufio.NewWriterSize(to, 32<<10)
 	for first := true; ; {
 		piece, err := r.ReadSlice('\n')
