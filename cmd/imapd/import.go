@@ -11,6 +11,7 @@ import (
 	"github.com/starling-mail/starling/internal/admin"
 	"github.com/starling-mail/starling/internal/base/display"
 	"github.com/starling-mail/starling/internal/transfer"
+	"github.com/starling-mail/starling/internal/transfer/imapimport"
 	"github.com/starling-mail/starling/mailbox"
 )
 
@@ -83,6 +84,11 @@ func (a *app) importMail(ctx context.Context, user, path string, o transfer.Opti
 		return err
 	}
 	defer a.warnOfRecord(user)
+	owner := imapimport.User{Here: user, There: user} // files do not tell the former login
+	rights, err := newImportedRights(ctx, control, owner, nil)
+	if err != nil {
+		return err
+	}
 	journal, err := transfer.OpenJournal(filepath.Join(c.Server.DataDir, journals), store.Account(), source.Path, again)
 	if err != nil {
 		return err
@@ -96,9 +102,7 @@ func (a *app) importMail(ctx context.Context, user, path string, o transfer.Opti
 	p := a.newProgress(total, "")
 	watch := p.watcher()
 	var report transfer.Report
-	watch.Share = func(box string, g transfer.Grant) error {
-		return a.change(admin.ChangeRights{User: user, Mailbox: box, Who: g.Who, Add: g.Rights})
-	}
+	watch.Share = func(box string, g transfer.Grant) error { return rights.share(ctx, box, g) }
 	watch.Counted = func(c transfer.Count) { report = append(report, c) }
 	result, err := transfer.Import(ctx, store, source, journal, watch)
 	p.finish()

@@ -5,7 +5,6 @@ import (
 	"testing"
 
 	"github.com/starling-mail/starling/internal/proxy/imapclient"
-	"github.com/starling-mail/starling/internal/transfer/imapimport"
 )
 
 // TestImportFromURL checks that connections use TLS, except to this machine or on request.
@@ -41,21 +40,5 @@ func TestImportFromURL(t *testing.T) {
 		if c.fault != "" || d.Addr != c.addr || d.Security != c.security {
 			t.Errorf("%s: %s %v", c.url, d.Addr, d.Security)
 		}
-	}
-}
-
-// TestRightsOfOldUsers: users of the old server must not become users of other domains here.
-func TestRightsOfOldUsers(t *testing.T) {
-	r := &importRun{users: []imapimport.User{{Here: "a.l@example.org", There: "ada"}, {Here: "bob@example.net", There: "bob"}}}
-	for who, want := range map[string]string{
-		"ada": "a.l@example.org", "BOB": "bob@example.net", "cy": "cy@example.org", "cy@example.com": "cy@example.com", "anyone": "@example.org",
-		"-cy": "", "$team": "", "group:team": "", "": "",
-	} {
-		if got := r.nameHere(r.users[0], who); got != want {
-			t.Errorf("%q stands for %q, want %q", who, got, want)
-		}
-	}
-	if got := r.nameHere(imapimport.User{Here: "ada"}, "cy"); got != "cy" {
-		t.Errorf("without a domain: %q", got)
 	}
 }

@@ -220,7 +220,7 @@ func (t *tree) maildir(kind, path, name string) {
 	if err != nil {
 		t.doubt(filepath.Join(path, aclFile), err)
 	} else if len(lost) > 0 {
-		t.leaveOut(filepath.Join(path, aclFile), lostRights(lost))
+		t.leaveOut(filepath.Join(path, aclFile), LeftOutRights(lost))
 	}
 	t.add(kind, f)
 	for _, other := range others {

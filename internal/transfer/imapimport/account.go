@@ -51,9 +51,11 @@ type Account struct {
 	// Login, if set, returns the credentials in place of Auth, for a server with these capabilities.
 	// It is called before each login, since OAuth 2.0 tokens expire during a long import.
 	Login func(ctx context.Context, caps imap.CapSet) (imapclient.Auth, error)
-	// ChangeRights, if set, changes the rights on a local mailbox for an identifier of the remote
-	// server (RFC 4314 §2). It returns false if the identifier stands for no local user.
-	ChangeRights func(ctx context.Context, mailbox, identifier, add, remove string) (bool, error)
+	// ChangeRights, if set, changes the rights on a local mailbox for a transfer.Grant.Who. One of add and
+	// remove is zero. If who stands for no local user, refusal gives the reason.
+	ChangeRights func(ctx context.Context, box, who string, add, remove mailbox.Rights) (refusal string, err error)
+	// Owner is the login name of the account on the remote server. ChangeRights is not called for it.
+	Owner string
 	// Appending, if set, gets the UIDs, sizes and dates of messages before they are added to the Store.
 	// Of the Mailbox, only Name and UIDValidity are set.
 	Appending func(Mailbox) error

@@ -265,7 +265,7 @@ type localAccount struct {
 	folder    string // directory of the State
 	again     bool   // the next runs ignore the State
 	retryFor  time.Duration
-	rights    func(ctx context.Context, box, who, add, remove string) (bool, error) // Account.ChangeRights
+	rights    func(ctx context.Context, box, who string, add, remove mailbox.Rights) (string, error) // Account.ChangeRights
 	o         imapimport.Options
 	warned    []string
 }
@@ -318,7 +318,7 @@ func (n *localAccount) account() *imapimport.Account {
 			Dialer:   &imapclient.Dialer{Addr: n.addr, Security: imapclient.Plain, Limits: imapclient.DefaultLimits(), Timeouts: imapclient.DefaultTimeouts(), Connect: n.oldServer.connect},
 			Patience: n.retryFor, Pause: time.Second,
 		},
-		Auth: imapclient.PasswordLogin("ada", "secret"), Store: n.store, Options: n.o, ChangeRights: n.rights,
+		Auth: imapclient.PasswordLogin("ada", "secret"), Store: n.store, Options: n.o, ChangeRights: n.rights, Owner: "ada",
 		Watch: transfer.Watcher{Warn: func(text string) { n.warned = append(n.warned, text) }},
 	}
 }

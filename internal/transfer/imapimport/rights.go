@@ -11,6 +11,7 @@ import (
 
 	"github.com/starling-mail/starling/internal/mailstore"
 	"github.com/starling-mail/starling/internal/proxy/imapclient"
+	"github.com/starling-mail/starling/internal/transfer"
 	"github.com/starling-mail/starling/mailbox"
 )
 
@@ -20,7 +21,6 @@ func (imp *accountImport) importRights(ctx context.Context) error {
 	if imp.ChangeRights == nil || imp.Options.DryRun || !imp.connection.c.Caps().Has(imap.CapACL) {
 		return nil
 	}
-	unknown := map[string]bool{}
 	for some := range slices.Chunk(imp.folders, atOnce) {
 		var asked []*imapclient.GetACL
 		err := imp.connection.run(ctx, fewAttempts, func(c *imapclient.Conn) (err error) {
@@ -32,22 +32,18 @@ func (imp *accountImport) importRights(ctx context.Context) error {
 		}
 		for _, a := range asked {
 			if a.Err == nil {
-				if err := imp.mergeRights(ctx, a, unknown); err != nil {
+				if err := imp.mergeRights(ctx, a); err != nil {
 					return err
 				}
 			}
 		}
 	}
-	if len(unknown) > 0 {
-		list := strings.Join(slices.Sorted(maps.Keys(unknown)), ", ")
-		imp.warn("rights on mailboxes that could not be given here, because there is no such user: %s", list)
-	}
 	return nil
 }
 
-// mergeRights applies the changes of the rights on one folder since the last run. Rights that no
-// local user can get are added to unknown.
-func (imp *accountImport) mergeRights(ctx context.Context, a *imapclient.GetACL, unknown map[string]bool) error {
+// mergeRights applies the changes of the rights on one folder since the last run, and warns of the rights
+// that it leaves out.
+func (imp *accountImport) mergeRights(ctx context.Context, a *imapclient.GetACL) error {
 	r := imp.State.latest(a.Mailbox, nil)
 	if r == nil {
 		return nil // the folder was not imported
@@ -56,37 +52,80 @@ func (imp *accountImport) mergeRights(ctx context.Context, a *imapclient.GetACL,
 	if i < 0 {
 		return nil
 	}
-	now := map[string]string{}
-	for who := range r.rights {
-		now[who] = "" // unless it is still listed
-	}
-	for _, e := range a.Entries {
-		if rights := imp.rightsOf(e); rights&^mailbox.RightPost != 0 { // Cyrus lets anyone post to each mailbox
-			now[e.Identifier] = rights.String()
+	box := imp.boxes[i].Name
+	grants, leftOut := transfer.NarrowRights(imp.entriesOf(a))
+	wanted := map[string]mailbox.Rights{}
+	for _, g := range grants {
+		if g.Rights != mailbox.RightPost { // Cyrus lets anyone post to each mailbox
+			wanted[g.Who] |= g.Rights
 		}
 	}
-	for who, rights := range now {
-		known := true
-		if before := r.rights[who]; rights != before {
-			var err error
-			added, removed := without(rights, before), without(before, rights)
-			known, err = imp.ChangeRights(ctx, imp.boxes[i].Name, who, added, removed)
-			if err != nil {
-				return fmt.Errorf("%s: rights of %s: %w", a.Mailbox, who, err)
-			}
+
+	// Removals come first, because two identifiers may stand for the same user or group.
+	applied := map[string]mailbox.Rights{}
+	for who, letters := range r.rights {
+		before, _ := mailbox.ParseRights(letters) // an earlier run has written them
+		applied[who] = before & wanted[who]
+		if applied[who] == before || imp.isOwner(who) {
+			continue
 		}
-		if !known {
-			unknown[fmt.Sprintf("%s (%s on %s)", who, rights, a.Mailbox)] = true
-		}
-		if !known || rights == "" {
-			delete(now, who)
+		_, err := imp.ChangeRights(ctx, box, who, 0, before&^wanted[who])
+		if err != nil {
+			return fmt.Errorf("%s: rights of %s: %w", a.Mailbox, who, err)
 		}
 	}
-	if maps.Equal(now, r.rights) {
+	for _, who := range slices.Sorted(maps.Keys(wanted)) {
+		added := wanted[who] &^ applied[who]
+		if added == 0 {
+			continue
+		}
+		refusal, err := imp.ChangeRights(ctx, box, who, added, 0)
+		if err != nil {
+			return fmt.Errorf("%s: rights of %s: %w", a.Mailbox, who, err)
+		}
+		if refusal != "" {
+			leftOut = append(leftOut, fmt.Sprintf("%s of %s (%s)", added, who, refusal))
+			continue
+		}
+		applied[who] = wanted[who]
+	}
+	if len(leftOut) > 0 {
+		imp.warn("%s: %s", a.Mailbox, transfer.LeftOutRights(leftOut))
+	}
+	return imp.noteRights(r, applied)
+}
+
+// noteRights records the rights that this run and earlier ones have given on a folder.
+func (imp *accountImport) noteRights(r *record, applied map[string]mailbox.Rights) error {
+	letters := map[string]string{}
+	for who, rights := range applied {
+		if rights != 0 {
+			letters[who] = rights.String()
+		}
+	}
+	if maps.Equal(letters, r.rights) {
 		return nil
 	}
-	r.rights = now
-	return imp.State.note(r, stateLine{Rights: &now})
+	r.rights = letters
+	return imp.State.note(r, stateLine{Rights: &letters})
+}
+
+// entriesOf returns the entries of an ACL that concern other users.
+func (imp *accountImport) entriesOf(a *imapclient.GetACL) (entries []transfer.ACLEntry) {
+	for _, e := range a.Entries {
+		rights := imp.rightsOf(e)
+		isCyrusDefault := e.Identifier == mailbox.Anyone && rights == mailbox.RightPost
+		if !isCyrusDefault && !imp.isOwner(e.Identifier) {
+			entries = append(entries, transfer.NewACLEntry(e.Identifier, rights))
+		}
+	}
+	return entries
+}
+
+// isOwner reports whether an identifier is the owner's. It may be negative or global.
+func (imp *accountImport) isOwner(identifier string) bool {
+	name := strings.TrimPrefix(strings.TrimPrefix(identifier, "-"), "#")
+	return name == "owner" || name == imp.Owner
 }
 
 // rightsOf returns the rights of an entry. Servers that know the letters of RFC 4314 send c and d

@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"github.com/starling-mail/starling/internal/transfer/imapimport"
+	"github.com/starling-mail/starling/mailbox"
 )
 
 // TestPatience: Server.Patience limits the attempts if the server gives no reason for its refusals.
@@ -87,25 +88,38 @@ func TestRights(t *testing.T) {
 	}
 	bring(t, server, func(n *localAccount) {
 		var got []string
-		n.rights = func(_ context.Context, box, who, add, remove string) (bool, error) {
-			got = append(got, box+" "+who+" +"+add+" -"+remove)
-			return who != "eve", nil
+		n.rights = func(_ context.Context, box, who string, add, remove mailbox.Rights) (string, error) {
+			got = append(got, box+" "+who+" +"+add.String()+" -"+remove.String())
+			if who == "eve" {
+				return "no such user", nil
+			}
+			return "", nil
 		}
 		for _, c := range []struct {
 			acl     string
 			want    []string
-			unknown bool
+			warning string
 		}{
-			{"bob lrscd eve lr anyone p", []string{"Team bob +lrs -", "Team eve +lr -"}, true},
-			{"bob lrscd", nil, false},
-			{"bob lri cy l", []string{"Team bob +i -s", "Team cy +l -"}, false},
-			{"cy l", []string{"Team bob + -lri"}, false},
+			{"bob lrscd eve lr anyone p", []string{"Team bob +lrs -", "Team eve +lr -"}, "Team: these rights are left out: lr of eve (no such user)"},
+			{"bob lrscd eve lr", []string{"Team eve +lr -"}, "lr of eve"},
+			{"bob lrscd anyone p", nil, ""},
+			{"bob lri cy l", []string{"Team bob + -s", "Team bob +i -", "Team cy +l -"}, ""},
+			{"cy l", []string{"Team bob + -lri"}, ""},
+
+			// The owner's entries are no exceptions. Later exceptions take back what an earlier run has given.
+			{"anyone lrs ada l -#ada r owner l", []string{"Team cy + -l", "Team anyone +lrs -"}, ""},
+			{"authenticated lrs", []string{"Team anyone + -lrs", "Team authenticated +lrs -"}, ""},
+			{"authenticated lrs -bob s", []string{"Team authenticated + -s"}, "s of authenticated (the exception for -bob"},
+			{"authenticated lrs $team l", []string{"Team authenticated + -r"}, "l of $team"},
+			{`authenticated lrs bob ""`, []string{"Team authenticated + -l"}, "lrs of authenticated"},
+			{"authenticated lrs", []string{"Team authenticated +lrs -"}, ""},
+			{"authenticated lrs bob p", []string{"Team authenticated + -lrs"}, "lrs of authenticated"},
 		} {
-			acl, got = c.acl, nil
+			acl, got, n.warned = c.acl, nil, nil
 			n.whole()
-			slices.Sort(got)
-			if !slices.Equal(got, c.want) || c.unknown != strings.Contains(strings.Join(n.warned, ""), "eve (lr on Team)") {
-				t.Errorf("%s: %q, %q; want %q", c.acl, got, n.warned, c.want)
+			warned := strings.Join(n.warned, "")
+			if !slices.Equal(got, c.want) || !strings.Contains(warned, c.warning) || c.warning == "" && warned != "" {
+				t.Errorf("%s: %q, %q; want %q, %q", c.acl, got, n.warned, c.want, c.warning)
 			}
 		}
 	})
