@@ -37,6 +37,9 @@ A user's scripts are not imported if the active one is faulty, if they exceed st
 if one sends mail and sieve.smtp is not set, or if the user has other scripts in the store. Nor
 are those in the directory of an alias. The command then goes on with the others, and exits with 3.
 
+A directory belongs to the account that had its name at the first import. If the name has another
+owner now, the directory is not imported, even with --replace, and the command exits with 1.
+
 If the link sieve-scripts in the data directory leads to DIR, a successful import removes it.`,
 		Example: `  imapd sieve import /var/lib/starling-sieve --dry-run
   imapd sieve import /var/lib/starling-sieve`,
@@ -57,6 +60,7 @@ type scriptImport struct {
 
 	// These count homes with scripts.
 	accepted, unchanged, unowned, failed int
+	reused                               int // those of the failed ones whose name has another owner now
 }
 
 func (i *scriptImport) run(path string) (err error) {
@@ -142,7 +146,9 @@ func (i *scriptImport) importHome(home scriptdir.Home) error {
 	isEmpty := readErr == nil && len(scripts.Texts) == 0
 	isUser := owner.User != "" && !owner.IsAlias
 	switch {
-	case !isUser && (isEmpty || home.IsLink): // an alias needs no link: its user's script filters its mail
+	case owner.IsAlias && home.IsLink && !isEmpty: // an alias needs no link: its user's script filters its mail
+		return i.app.change(admin.ClaimScriptLink{Name: home.Name})
+	case !isUser && (isEmpty || home.IsLink):
 	case owner.User == "":
 		i.unowned++
 		i.report(home, "skipped, because no user has this name")
@@ -170,6 +176,9 @@ func (i *scriptImport) store(home scriptdir.Home, user string, scripts scriptdir
 	switch kind := mailbox.KindOf(err); {
 	case kind == mailbox.AlreadyExists:
 		i.fail(home, fmt.Errorf("%w: --replace deletes them, or move %s away to keep them", err, home.Path))
+	case kind == mailbox.NoPerm:
+		i.reused++
+		i.fail(home, fmt.Errorf(`%w: move %s away, and store the scripts that the new user needs with "imapd sieve put"`, err, home.Path))
 	case kind == mailbox.Cannot || kind == mailbox.TooBig || kind == mailbox.Limit:
 		i.fail(home, err)
 	case err != nil:
@@ -201,6 +210,9 @@ func (i *scriptImport) fail(home scriptdir.Home, err error) {
 func (i *scriptImport) failure() error {
 	if i.failed == 0 {
 		return nil
+	}
+	if i.reused > 0 {
+		return fmt.Errorf("the scripts of %s were not imported, because they belong to earlier users", display.Count(i.reused, "name"))
 	}
 	const format = "the scripts of %s cannot be imported: correct them, or move their directories away, and repeat the command"
 	return &exitError{exitFaults, fmt.Errorf(format, display.Count(i.failed, "name"))}

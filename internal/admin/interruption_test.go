@@ -87,7 +87,7 @@ func accountWrites() []write {
 var otherWrites = map[string]string{
 	"only reads": `ExportUsers EffectiveRights CheckStore CheckGrant GetAccessToken GetDrainWait ListMigrations ExplainMigration
 		Trace TestDevice changesSince`,
-	"one commit for an account that it has looked up": "AddDevice RemoveDevice ResumeDevices",
+	"one commit for an account that it has looked up": "AddDevice RemoveDevice ResumeDevices ClaimScriptLink",
 	"takes the ID of an account or a mailbox; package transfer tests the interruption of imports": `create createFor subscribe
 		unsubscribe deleteMailbox addImportPart deleteImportPart adoptUIDs raiseModSeq changeFlags remove`,
 	"works on the accounts that it has listed first, and has tests of its own": "MailWork IndexWork Recount MoveAccount",

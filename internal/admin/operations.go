@@ -47,6 +47,7 @@ var operations = []handler{
 	answers[FindOwner]("GET /v1/owner", ""),
 	// The log already has a line for each user whose scripts these change.
 	answers[ImportScripts]("POST /v1/users/{user}/sieve/import", ""),
+	answers[ClaimScriptLink]("POST /v1/sieve/links", ""),
 	answers[MarkScriptsExported]("POST /v1/users/{user}/sieve/exported", ""),
 	answers[AdoptScripts]("POST /v1/users/{user}/sieve/adopt", ""),
 

@@ -134,7 +134,8 @@ func (r *userRestorer) run(ctx context.Context) error {
 	if err := r.mail(ctx); err != nil {
 		return err
 	}
-	for _, step := range []func(context.Context) error{r.imports, r.migrationNote, r.annotations, r.rights, r.sharedQuotas, r.quota} {
+	steps := []func(context.Context) error{r.imports, r.migrationNote, r.annotations, r.scriptDirectory, r.rights, r.sharedQuotas, r.quota}
+	for _, step := range steps {
 		err := step(ctx)
 		if mailbox.KindOf(err) == mailbox.Corrupt { // the mail is worth having without them
 			r.damage.Add(err.Error())

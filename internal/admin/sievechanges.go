@@ -89,7 +89,8 @@ func (o FindOwner) do(ctx context.Context, s *Service) (Owner, error) {
 const maxScriptsRequest = 96 << 20
 
 // ImportScripts gives a user the scripts of a directory; see filters.Import. It reports whether anything
-// has changed. The error is of kind AlreadyExists if the user has other scripts.
+// has changed. The error is of kind AlreadyExists if the user has other scripts, and of kind NoPerm if the
+// directory belongs to an earlier owner of the name.
 type ImportScripts struct {
 	User    string    `json:"-"`
 	Scripts ScriptSet `json:"scripts"`
@@ -104,15 +105,33 @@ func (o ImportScripts) do(ctx context.Context, s *Service) (bool, error) {
 	if err != nil {
 		return false, err
 	}
+	stored, err := filters.Read(ctx, s.Store, u.Account)
+	if err != nil {
+		return false, err
+	}
 	// Dovecot makes a home for each recipient. An empty one matters only if its scripts were imported.
-	if len(o.Scripts.Texts) == 0 {
-		stored, err := filters.Read(ctx, s.Store, u.Account)
-		if err != nil || stored.Imported == "" {
-			return false, err
-		}
+	if len(o.Scripts.Texts) == 0 && stored.Imported == "" {
+		return false, nil
+	}
+	// The claim comes first: a directory with a faulty script must not reach the next owner after its correction.
+	isOwn, err := s.claimScriptDirectory(ctx, u.Name, u.Account)
+	if err != nil {
+		return false, err
+	}
+	if !isOwn {
+		return false, o.refuseForeign(stored)
 	}
 	change := filters.Import{Texts: o.Scripts.Strings(), Active: o.Scripts.Active, Digest: o.Digest, Replace: o.Replace}
 	return changeScripts(ctx, s, u, "import", change)
+}
+
+// refuseForeign returns the error for the directory of another account. There is none if the user has these
+// scripts anyway, as after "imapd sieve export".
+func (o ImportScripts) refuseForeign(stored filters.Scripts) error {
+	if stored.Active == o.Scripts.Active && maps.Equal(stored.Texts, o.Scripts.Strings()) {
+		return nil
+	}
+	return &mailbox.Error{Kind: mailbox.NoPerm, Text: "the directory belongs to an earlier user of this name"}
 }
 
 // MarkScriptsExported records that a user's scripts were written into a directory; see filters.MarkExported.
