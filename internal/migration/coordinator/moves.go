@@ -10,6 +10,7 @@ import (
 
 	"github.com/starling-mail/starling/internal/admin"
 	"github.com/starling-mail/starling/internal/admin/migrationplan"
+	"github.com/starling-mail/starling/internal/base/display"
 	"github.com/starling-mail/starling/internal/proxy/placement"
 	"github.com/starling-mail/starling/mailbox"
 )
@@ -112,10 +113,27 @@ func (c *Coordinator) move(ctx context.Context, record placement.Record, target 
 		return c.abortSwitch(ctx, record)
 	case stays && place != placement.Local && !c.o.Notes.hasConflict(record.User):
 		return c.o.Servers.MoveUnprotected(ctx, record.User, target)
+	case !stays && c.copierMayReach(record.Migration, place):
+		const format = `the migration of %s to %s is unfinished, and its copier may still remove or double mail there: ` +
+			`make sure that the copier has ended, then repeat "imapd migrate", or give the migration up with "imapd upstream move %s --back"`
+		return out, refuseMove(format, record.User, record.Migration.To, display.ShellWord(record.User))
 	case !confirmed:
 		return out, &mailbox.Error{Kind: mailbox.InUse, Op: "change servers", Text: describeLoss(record, present, place)}
 	}
 	return c.replace(ctx, record, present, place)
+}
+
+// copierMayReach reports whether the copier of an unfinished migration may still change the mail at a place. It
+// can outlive its command, for example on another machine. The built-in store is filled without a copier.
+func (c *Coordinator) copierMayReach(m placement.Migration, place placement.Place) bool {
+	if !m.HasClaim() || place == placement.Local {
+		return false
+	}
+	target := placement.Place(m.To).Upstream()
+	if c.isUpstream(target) {
+		return place.Upstream() == target // any of its servers or hosts may have that mail
+	}
+	return m.To != placement.LocalName // the target may have been renamed
 }
 
 func describeLoss(record placement.Record, present, place placement.Place) string {
@@ -184,6 +202,7 @@ func (c *Coordinator) Drop(ctx context.Context, users []string, confirmed bool) 
 	for _, written := range users {
 		record, err := c.checkDrop(ctx, written)
 		switch {
+		case out.GivenUp[record.User] != "": // listed twice: dropping the record as well might lead to the target
 		case err == nil && record.User != "":
 			droppable = append(droppable, record.User)
 		case record.Migration.Unfinished() && !c.hasLeftSource(record):

@@ -163,12 +163,80 @@ func TestMoveBesideSilentCommand(t *testing.T) {
 				<-ctx.Done()
 				return ctx.Err()
 			})
-			_, err = l.nodes[0].Override(l.t.Context(), migrant, newBackend)
+			_, err = l.nodes[0].Override(l.t.Context(), migrant, "west")
 			l.must(err)
 			synctest.Sleep(time.Second)
 			l.fails(c.end(), "has moved the user")
 		})
 	}
+}
+
+// TestMoveToTargetOfInterruptedMigration: the copier may have outlived the command.
+func TestMoveToTargetOfInterruptedMigration(t *testing.T) {
+	const refusal = "its copier may still"
+	for to, places := range map[string][]string{newBackend: {newBackend}, "west": {"west", "west/127.0.0.4:1"}} {
+		for _, steps := range [][]string{allSteps[:1], allSteps[:2]} {
+			inLab(t, func(l *lab) {
+				l.must(l.migrateTo(to, steps...).end())
+				synctest.Sleep(time.Second)
+				for _, n := range l.nodes {
+					for _, place := range places {
+						_, err := n.Move(l.t.Context(), migrant, place)
+						l.fails(err, refusal)
+						_, err = n.Override(l.t.Context(), migrant, place)
+						l.fails(err, refusal)
+					}
+				}
+				l.wantDeliveries(oldBackend, oldBackend, oldBackend)
+
+				_, err := l.last().Move(l.t.Context(), migrant, "")
+				l.must(err)
+				l.wantDeliveries(oldBackend, oldBackend, oldBackend)
+				_, err = l.last().Override(l.t.Context(), migrant, to)
+				l.must(err)
+				l.wantDeliveries(to, to, to)
+			})
+		}
+	}
+}
+
+// TestGivingUpDoesNotLeadToTarget: the configuration routes the user to the target already.
+func TestGivingUpDoesNotLeadToTarget(t *testing.T) {
+	inLab(t, func(l *lab) {
+		l.decide(director.Moved+migrant, newBackend)
+		l.must(l.migrateTo(oldBackend, migrationplan.Claim).end())
+		_, err := l.last().Drop(l.t.Context(), []string{migrant, "Ada@example.org"}, true)
+		l.must(err)
+		l.wantDeliveries(newBackend, newBackend, newBackend)
+		l.wantSaved(newBackend, placement.Abandoned)
+	})
+}
+
+func TestCopierMayReach(t *testing.T) {
+	inLab(t, func(l *lab) {
+		for _, c := range []struct {
+			state, to string
+			place     placement.Place
+			want      bool
+		}{
+			{placement.Copying, newBackend, newBackend, true},
+			{placement.Switching, newBackend, newBackend, true},
+			{placement.Copying, "new/mail2:143", newBackend, true},
+			{placement.Copying, "renamed", newBackend, true},
+			{placement.Copying, "renamed", placement.Local, false},
+			{placement.Copying, newBackend, "west", false},
+			{placement.Copying, placement.LocalName, placement.Local, false},
+			{placement.Copying, placement.LocalName, newBackend, false},
+			{placement.Refused, newBackend, newBackend, false},
+			{placement.Abandoned, newBackend, newBackend, false},
+			{placement.Done, newBackend, newBackend, false},
+		} {
+			m := placement.Migration{State: c.state, From: oldBackend, To: c.to}
+			if got := l.nodes[0].copierMayReach(m, c.place); got != c.want {
+				l.t.Errorf("%+v and a move to %s: got %t", m, c.place, got)
+			}
+		}
+	})
 }
 
 func TestGivingUpEndsPause(t *testing.T) {
