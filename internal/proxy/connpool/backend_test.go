@@ -27,6 +27,7 @@ type backend struct {
 	refusal        string                    // the answer to a wrong password; empty: a NO with a code
 	checkable      bool                      // the pool can see that a connection is closed
 	users          map[*imaptest.Conn]string // the password of each connection
+	skipping       *imaptest.Conn            // discards its next line
 	mute           *imaptest.Conn            // gets no answers
 	addresses      map[*imaptest.Conn]string // that ID has forwarded
 	banned         string                    // an address
@@ -134,6 +135,17 @@ func (f *backend) hear(nc *imaptest.Conn, s string) {
 		tag, command, _ := strings.Cut(strings.TrimSpace(line), " ")
 		if f.silent || nc == f.mute {
 			return
+		}
+		if nc == f.skipping {
+			f.skipping = nil
+			continue
+		}
+		if command == "XMALFORMED" || command == "XSKIP" {
+			if command == "XSKIP" {
+				f.skipping = nc
+			}
+			nc.Send(tag + " BAD no\r\n")
+			continue
 		}
 		if m := forwarded.FindStringSubmatch(command); m != nil {
 			f.addresses[nc] = m[1]

@@ -7,5 +7,9 @@ package courier
 
 import "strings"
 
+// MaxString is the longest string that Courier takes as a literal, in octets. After the header of a longer one it
+// discards the next line, and often sends no reply until then.
+const MaxString = 8192
+
 // IsGreeting reports whether text is the greeting of Courier.
 func IsGreeting(text string) bool { return strings.Contains(text, "Courier") }

@@ -8,6 +8,7 @@ import (
 
 	"github.com/emersion/go-imap/v2"
 
+	"github.com/starling-mail/starling/internal/proxy/courier"
 	"github.com/starling-mail/starling/internal/proxy/refusal"
 )
 
@@ -16,10 +17,16 @@ import (
 // maxQuoted is the longest string sent in quotes, in octets.
 const maxQuoted = 1000
 
+// Reasons for not sending a command.
+const (
+	invalidCharacter = "an argument contains a character that IMAP does not allow there"
+	stringTooLong    = "an argument is too long for the server"
+)
+
 // raw writes words, spaces, parentheses and whole quoted strings.
 func (w *writer) raw(s string) {
 	if !staysInLine(s) {
-		w.invalid = true
+		w.fault = invalidCharacter
 		return
 	}
 	w.e.Raw(s)
@@ -35,8 +42,10 @@ func staysInLine(s string) bool {
 			return false
 		case escaped:
 			escaped = false
-		case c == '\\':
-			escaped = inQuotes
+		case c == '\\' && inQuotes:
+			escaped = true
+		case c == '\\' && !beginsFlag(s[i:]):
+			return false
 		case c == '"':
 			inQuotes = !inQuotes
 		case c == '{' && !inQuotes:
@@ -46,10 +55,16 @@ func staysInLine(s string) bool {
 	return !inQuotes
 }
 
+// beginsFlag reports whether the backslash at the start of s has a name after it. Courier takes another backslash
+// outside of quotes for a literal, and its "+" would release the next real one.
+func beginsFlag(s string) bool {
+	return len(s) > 1 && (isLetter(s[1]) || isDigit(s[1]) || s[1] == '*' || s[1] == '$')
+}
+
 // atom writes one word.
 func (w *writer) atom(s string) {
 	if !isWord(s) {
-		w.invalid = true
+		w.fault = invalidCharacter
 		return
 	}
 	w.e.Raw(s)
@@ -58,7 +73,8 @@ func (w *writer) atom(s string) {
 // isWord reports whether every server reads s as at most one argument. That is more than the grammar's atom:
 // flags have backslashes, patterns have wildcards, and some servers' keywords are not ASCII.
 func isWord(s string) bool {
-	return s != "" && !strings.ContainsFunc(s, func(r rune) bool { return r <= ' ' || strings.ContainsRune("(){\"\x7f", r) })
+	endsWord := func(r rune) bool { return r <= ' ' || strings.ContainsRune("(){\"\x7f", r) }
+	return s != "" && !strings.ContainsFunc(s, endsWord) && staysInLine(s)
 }
 
 // atoms writes a list of words, such as flags, in parentheses.
@@ -112,6 +128,10 @@ func (w *writer) mailbox(name string) {
 
 // literal writes s as a literal that waits for the server's permission.
 func (w *writer) literal(s string, binary bool) {
+	if len(s) > courier.MaxString && courier.IsGreeting(w.c.Greeting()) {
+		w.fault = stringTooLong
+		return
+	}
 	w.stream(literal{body: strings.NewReader(s), size: int64(len(s)), binary: binary, waits: true, isString: true, text: s})
 }
 

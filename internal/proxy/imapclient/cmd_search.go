@@ -26,8 +26,9 @@ type Search struct {
 	ModSeq mailbox.ModSeq
 	// basic is set if the command goes without ESEARCH, which the server lacks or has refused.
 	basic bool
-	// retried is set if the server has refused the command with ESEARCH.
-	retried bool
+	// blamesExtension is set if the server has refused the command with ESEARCH, and not for its length or
+	// for a client's own words.
+	blamesExtension bool
 	// below, if not 0, limits the search to lower UIDs, because the others were searched before.
 	below imap.UID
 
@@ -162,7 +163,7 @@ func (s *Search) esearch(r *reader) {
 
 func (s *Search) ended(c *Conn) {
 	s.UIDs = uidset.Merge(s.UIDs)
-	if s.retried && s.Err == nil { // so it was not the key that the server has refused
+	if s.blamesExtension && s.Err == nil { // so it was not the key that the server has refused
 		c.dialer.esearchFails.Store(true)
 	}
 }

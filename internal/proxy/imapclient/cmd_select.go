@@ -43,11 +43,11 @@ type Select struct {
 	Changed   []Row
 	Truncated bool
 
-	basic     bool // the command goes without Since, which the server has refused
-	retried   bool // the server has answered BAD to Since
-	counted   bool // Exists was received, and the command has not ended
-	folded    bool // UIDValidity is not the server's number
-	overtaken bool // the mailbox has changed during the command
+	basic           bool // the command goes without Since, which the server has refused
+	blamesExtension bool // the server has answered BAD to Since, and not for the length of the command
+	counted         bool // Exists was received, and the command has not ended
+	folded          bool // UIDValidity is not the server's number
+	overtaken       bool // the mailbox has changed during the command
 }
 
 // Since says what the client already knows of a mailbox. The server then reports only later
@@ -185,7 +185,7 @@ func (s *Select) ended(c *Conn) {
 	c.Seen = 0
 	c.latest = s.HighestModSeq
 	s.Truncated = s.Truncated || s.basic
-	if s.Err == nil && s.retried { // so it was not the name that the server has refused
+	if s.Err == nil && s.blamesExtension { // so it was not the name that the server has refused
 		c.dialer.qresyncFails.Store(true)
 	}
 	if s.Err == nil {

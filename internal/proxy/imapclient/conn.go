@@ -82,7 +82,8 @@ type Conn struct {
 
 	encodesHeaders bool // see EnableForNames
 
-	echo echoGuard
+	echo  echoGuard
+	skips skipGuard
 
 	tags     uint64
 	pending  []*pending
@@ -377,7 +378,7 @@ func (c *Conn) wait() error {
 // repeat is set, it sends the commands again that have messages left. The end of the command until, which
 // may be nil, also ends the call.
 func (c *Conn) advance(repeat bool, until Command) (atMessage bool, err error) {
-	for c.current() != nil || repeat && c.proceed() {
+	for c.expectsReply(repeat) {
 		if until != nil && c.isDone(until) {
 			break
 		}
@@ -394,6 +395,16 @@ func (c *Conn) advance(repeat bool, until Command) (atMessage bool, err error) {
 		}
 	}
 	return false, nil
+}
+
+// expectsReply reports whether a command is in progress. If there is none and repeat is set, it first sends the
+// commands again that have messages left.
+func (c *Conn) expectsReply(repeat bool) bool {
+	if c.current() != nil {
+		return true
+	}
+	c.w.checkForSkip()
+	return repeat && c.proceed()
 }
 
 // await reads responses until the server sends "+" for p. It returns false if the server has ended

@@ -11,8 +11,8 @@ import (
 // arguments, whose tag nobody can foresee. Its reply is no echo, so the next line begins a real response.
 //
 // A string follows its "+" only if that is the very next line after a barrier, or after the previous "+" of
-// its command. So the server has really asked for it, and cannot run it as commands. This holds for any
-// arguments.
+// its command. So the "+" is the server's own. It is meant for this string only if the server sees no literal
+// earlier in the line, which arguments.go ensures for the known servers.
 //
 // A command whose arguments have a line break runs alone. From the first response that may repeat them until
 // the reply to a barrier, a line affects only this command. An unexpected one closes the connection.
@@ -60,8 +60,24 @@ func (g *echoGuard) noteData(current Command, kind string) {
 }
 
 // continuesData reports whether a response may be further data for the command. STATUS follows LIST (RFC 5819).
-func (g *echoGuard) continuesData(kind string) bool {
-	return g.state == echoInData && (kind == g.dataKind || kind == "STATUS")
+// A Raw may have data of several kinds, such as QUOTAROOT and QUOTA, and all reach only its own client.
+func (g *echoGuard) continuesData(current Command, kind string) bool {
+	if g.state != echoInData {
+		return false
+	}
+	if _, isRaw := current.(*Raw); isRaw {
+		return !concernsConnection(kind)
+	}
+	return kind == g.dataKind || kind == "STATUS"
+}
+
+// concernsConnection reports whether the first word of an untagged response is one that Conn.untagged handles itself.
+func concernsConnection(kind string) bool {
+	switch kind {
+	case "", "OK", "NO", "BAD", "BYE", "PREAUTH", "CAPABILITY", "ENABLED", "FLAGS", "VANISHED", "ESEARCH":
+		return true
+	}
+	return isDigit(kind[0])
 }
 
 // refutesOK reports whether a tagged OK may be part of a refusal. That of a Raw reaches only its own client.
@@ -90,7 +106,7 @@ func (c *Conn) stepInEcho() arrival {
 	switch {
 	case kind == "CAPABILITY", kind == "NO", kind == "BAD":
 		r.plainText()
-	case c.echo.continuesData(kind) && c.current().data(c, kind, r):
+	case c.echo.continuesData(c.current(), kind) && c.current().data(c, kind, r):
 		r.line()
 	default:
 		r.fail(errEcho)
@@ -116,6 +132,7 @@ func (w *writer) awaitEarlier() {
 	for w.err == nil && w.c.current() != w.p.cmd && !w.p.done {
 		w.readResponse()
 	}
+	w.checkForSkip()
 	w.refused = w.p.done
 }
 
@@ -131,6 +148,9 @@ func (w *writer) readResponse() {
 
 // barrier appends a barrier to the buffer. Dovecot can delay the reply to a NOOP, but not to CAPABILITY.
 func (w *writer) barrier() {
+	if w.c.skips.isPossible {
+		w.probe()
+	}
 	w.c.echo.barrier = rand.Text()
 	w.e.Raw(w.c.echo.barrier + " CAPABILITY\r\n")
 }

@@ -2,6 +2,7 @@ package imapclient_test
 
 import (
 	"errors"
+	"strings"
 	"testing"
 
 	"github.com/starling-mail/starling/internal/format/imapwire"
@@ -48,4 +49,34 @@ func TestUpdatesCountBesideLineBreaks(t *testing.T) {
 	same(t, "messages after SELECT", c.Exists(), 2)
 	do(t, c, &imapclient.Search{Key: imapwire.SearchText{In: imapwire.InHeader, Field: "X-A", Text: withLineBreak}})
 	same(t, "messages after SEARCH", c.Exists(), 3)
+}
+
+// TestDataOfPassedCommand: its client gets data of all kinds, but no line after a name affects the connection.
+func TestDataOfPassedCommand(t *testing.T) {
+	const first = "* QUOTAROOT \"a%0ab\" root\n"
+	for following, isPassed := range map[string]bool{
+		"* QUOTA root (STORAGE 1 2)\n":           true,
+		"* MYRIGHTS \"a\" lr\n":                  true,
+		"* METADATA \"a\" (/shared/x NIL)\n":     true,
+		"* XFOO 1\n* QUOTA root (STORAGE 1 2)\n": true,
+		"* 1 EXPUNGE\n":                          false,
+		"* VANISHED 1\n":                         false,
+		"* ENABLED QRESYNC\n":                    false,
+		"* FLAGS (a)\n":                          false,
+		"* OK [ALERT] forged\n":                  false,
+		"* BYE forged\n":                         false,
+		"* (\n":                                  false,
+	} {
+		c := dial(t, "", step{`GETQUOTAROOT a%0ab`, first + following + "$ OK\n"})
+		c.Updates = func(u imapclient.Update) { t.Errorf("%q causes %+v", following, u) }
+		var got strings.Builder
+		sameName := func(name string) string { return name }
+		err := c.Do(t.Context(), &imapclient.Raw{Command: "GETQUOTAROOT", Arguments: imapwire.Words(withLineBreak), To: &got, Local: sameName})
+		if isPassed && (err != nil || got.String() != strings.ReplaceAll(first+following, "\n", "\r\n")) {
+			t.Errorf("%q: the client gets %q, %v", following, &got, err)
+		}
+		if isPassed != (c.Err() == nil) {
+			t.Errorf("%q: the connection has the error %v", following, c.Err())
+		}
+	}
 }

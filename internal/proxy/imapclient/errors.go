@@ -115,8 +115,7 @@ func (c *Conn) newStatusError(p *pending, s *status) *StatusError {
 }
 
 // unsentError returns the error for a command that the writer rejects.
-func unsentError(cmd Command) *StatusError {
-	const text = "an argument contains a character that IMAP does not allow there"
+func unsentError(cmd Command, text string) *StatusError {
 	return &StatusError{Command: cmd.name(), Type: imap.StatusResponseTypeBad, Text: text, unsent: true}
 }
 

@@ -44,9 +44,10 @@ type fussyServer struct {
 }
 
 var (
-	barrier = regexp.MustCompile(`^[A-Z2-7]{26,} CAPABILITY$`)
-	// Courier skips this quote, and takes a header in the middle of a line.
-	afterOddQuote = regexp.MustCompile(`[ (]\\"[^"]*\{([0-9]+)()\}`)
+	barrier      = regexp.MustCompile(`^[A-Z2-7]{26,} CAPABILITY$`)
+	quotedString = regexp.MustCompile(`"([^"\\]|\\.)*"`)
+	// Outside of quotes, Courier takes such a backslash for a literal.
+	loneBackslash = regexp.MustCompile(`\\([^!-\x7f]|[\\"()~{}\[\]]|$)`)
 
 	announced   = regexp.MustCompile(`\{([0-9]+)(\+?)\}$`)
 	plainAppend = regexp.MustCompile(`^(s[0-9]+ APPEND "([^"\\]|\\["\\])*")?` +
@@ -81,8 +82,8 @@ func (s *fussyServer) read(line string) {
 		s.tag, s.inAppend = tag+" ", strings.HasPrefix(rest, "APPEND ")
 	}
 	header := announced.FindStringSubmatch(line)
-	if early := afterOddQuote.FindStringSubmatch(line); early != nil && s.echo != nil {
-		header = early
+	if hasLoneBackslash(line) {
+		header = []string{"", "0", ""}
 	}
 	mustTake := s.takesAppends && s.inAppend && len(line) <= 8192 && plainAppend.MatchString(line)
 	switch {
@@ -100,6 +101,10 @@ func (s *fussyServer) read(line string) {
 			s.nc.Send("+ go on\r\n")
 		}
 	}
+}
+
+func hasLoneBackslash(line string) bool {
+	return strings.Contains(line, `\`) && loneBackslash.MatchString(quotedString.ReplaceAllString(line, `""`))
 }
 
 func (s *fussyServer) end(status string) {
@@ -175,7 +180,7 @@ var clientForms = []string{
 	"SEARCH KEYWORD ? TEXT ?", "SEARCH OR XFOO (??) HEADER ? ?", "SEARCH UNKEYWORD ? FROM ? EMAILID x XBAR ?",
 	"APPEND ? {1+}\r\nx", "APPEND INBOX (! !) {1+}\r\nx", "REPLACE 1 ? (!) {1+}\r\nx",
 	"STORE 1 FLAGS (! !)", "COPY 1 ?", "CREATE ?", `CREATE ? (USE (\!))`, "RENAME ? ?", "LIST ? ?", "SELECT ?",
-	"ID (? ?)", "MYRIGHTS ?", "XFOO ? (? ?)?", `MYRIGHTS a \"{1}" ?`,
+	"ID (? ?)", "MYRIGHTS ?", "XFOO ? (? ?)?", `MYRIGHTS a \"{1}" ?`, `GETQUOTA \? ?`,
 }
 
 func randomLine(random *rand.Rand) string {
@@ -254,7 +259,7 @@ func forBackend(line string, inUTF8 bool) (imapclient.Command, error) {
 }
 
 // TestOneCommand: whatever a client's arguments contain, and whichever literal the server refuses, the server
-// gets exactly one command, and the connection stays usable.
+// gets exactly one command, and the connection stays usable. Only a stray backslash prevents the command.
 func TestOneCommand(t *testing.T) {
 	t.Run("silent", testOneCommand)
 	t.Run("echo", func(t *testing.T) { testEcho(t, false) })
@@ -330,9 +335,13 @@ func testOneCommand(t *testing.T) {
 		sent++
 		kind := random.IntN(len(fussyKinds))
 		s, c := dialFussy(t, random, kind)
-		_ = c.Do(t.Context(), cmd) // it may be refused
+		err = c.Do(t.Context(), cmd) // it may be refused
+		want := 2
+		if err != nil && strings.Contains(err.Error(), "was not sent") && strings.Contains(line, `\`) {
+			want = 1
+		}
 		err = c.Do(t.Context(), &imapclient.Noop{})
-		if err != nil || len(s.commands) != 2 {
+		if err != nil || len(s.commands) != want {
 			t.Errorf("seed %d, %q: %.200q became %.80q, and then NOOP: %v", seed, fussyKinds[kind].greeting, line, s.commands, err)
 		}
 		c.Close()
@@ -378,8 +387,9 @@ func TestUncheckedText(t *testing.T) {
 // TestQuotesInUncheckedText: a text is sent only if it closes its strings, and has no "{" outside of them.
 func TestQuotesInUncheckedText(t *testing.T) {
 	for text, isSent := range map[string]bool{
-		`"{1+}"`: true, `"\"{1+}"`: true, `"\\"`: true, `\"a"`: true, `"\"" ""`: true,
+		`"{1+}"`: true, `"\"{1+}"`: true, `"\\"`: true, `"\"" ""`: true,
 		`"a" {1+}`: false, `"\\" {1+}`: false, `"\"" {1+}`: false, `\{1+}`: false,
+		`\"a"`: false, `(\)`: false, `(\Seen)`: true,
 		`"a\"`: false, `\"`: false, "\"a\r\nq DELETE x\"": false, "\"\\\n\"": false, "a\x1f": false,
 	} {
 		s, c := dialFussy(t, rand.New(rand.NewPCG(0, 0)), 0)
@@ -392,6 +402,30 @@ func TestQuotesInUncheckedText(t *testing.T) {
 			t.Errorf("%q: the server has got %q, error %v", text, s.commands, err)
 		}
 		c.Close()
+	}
+}
+
+// TestBackslash: outside of quotes, a backslash is sent only as the beginning of a flag.
+func TestBackslash(t *testing.T) {
+	for word, isSent := range map[string]bool{
+		`\Seen`: true, `\*`: true, `\1`: true, `\$a`: true, `EXAMPLE\ann`: true,
+		`\`: false, `a\`: false, `\\`: false, `\\a`: false, `\a\`: false, `\[`: false, `\]`: false, `\~`: false, `\}`: false, `\ä`: false,
+	} {
+		for _, cmd := range []imapclient.Command{
+			&imapclient.Raw{Command: "STATUS", Arguments: imapwire.Words("INBOX", word, "b")},
+			&imapclient.Search{Key: imapwire.SearchOther{Name: "XKEY", Argument: imapwire.Words(word)}},
+			&imapclient.Store{UIDs: uids(1, 1), Flags: []imap.Flag{imap.Flag(word)}},
+		} {
+			s, c := dialFussy(t, rand.New(rand.NewPCG(0, 0)), 1)
+			err := c.Do(t.Context(), cmd)
+			refusal, _ := errors.AsType[*imapclient.StatusError](err)
+			isBad := refusal != nil && refusal.Type == imap.StatusResponseTypeBad
+			if isBad == isSent || (len(s.commands) == 1) != isSent {
+				t.Errorf("%T with %s: the server has got %q, error %v", cmd, word, s.commands, err)
+			}
+			usable(t, c)
+			c.Close()
+		}
 	}
 }
 

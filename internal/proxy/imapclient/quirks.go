@@ -130,7 +130,7 @@ func (c *Conn) retriesBasic(p *pending, e *StatusError) (retries bool) {
 		case cmd.asksChanges(): // only STATUS follows it
 			retries = true
 			cmd.basic = true
-			cmd.retried = true
+			cmd.blamesExtension = p.isShort()
 		case last && cmd.CondStore:
 			retries = true
 			cmd.CondStore = false
@@ -138,10 +138,21 @@ func (c *Conn) retriesBasic(p *pending, e *StatusError) (retries bool) {
 	case *Search:
 		retries = last && !cmd.basic && c.selected.Name != ""
 		if retries {
-			cmd.basic, cmd.retried = true, true
+			cmd.basic = true
+			cmd.blamesExtension = p.isShort() && imapwire.EveryKey(cmd.Key, isKnownKey)
 		}
 	}
 	return retries
+}
+
+// isShort reports whether no server refuses p for its length. A longer command may fit only without its
+// extension, so its refusal says nothing about the server.
+func (p *pending) isShort() bool { return len(p.arguments) <= maxPlainLine }
+
+// isKnownKey reports whether this package has composed a key. A client's own words may conflict with an extension.
+func isKnownKey(key imapwire.SearchKey) bool {
+	_, isOther := key.(imapwire.SearchOther)
+	return !isOther
 }
 
 // isLast reports whether no command has followed p. Later commands run before a second attempt, so they
@@ -206,7 +217,8 @@ func (c *Conn) passwordLogin(a Auth) error {
 		return err
 	}
 	second := c.authenticate(a)
-	if second == nil {
+	isShort := len(a.user)+len(a.password) <= maxPlainLine/2 // longer ones may fit only without base64
+	if second == nil && isShort {
 		d.plainFails.Store(true)
 	}
 	e, refused = errors.AsType[*StatusError](second)

@@ -96,7 +96,12 @@ func (c *Conn) broken(err error) error {
 func (c *Conn) tagged() arrival {
 	r := &c.r
 	tag := string(r.atom())
+	if c.skips.endsProbe(tag) {
+		r.plainText()
+		return tagged
+	}
 	if c.echo.endsBarrier(tag) {
+		c.skips.noteBarrier()
 		r.plainText()
 		return tagged
 	}
@@ -126,6 +131,9 @@ func (c *Conn) tagged() arrival {
 	}
 	if r.err != nil {
 		return tagged // the reply is incomplete or invalid: ignore it
+	}
+	if kind == "BAD" {
+		c.suspectSkip(p.cmd)
 	}
 	stuck := false
 	if l, ok := p.cmd.(limited); ok {

@@ -20,6 +20,9 @@ import (
 // connection.
 type step struct{ want, say string }
 
+// discardNext at the end of step.say makes the server ignore the next line.
+const discardNext = "(discard)"
+
 // A script is a server that follows its steps.
 type script struct {
 	t     testing.TB
@@ -28,6 +31,9 @@ type script struct {
 	got   string // beginning of the current line
 	tag   string
 	lines []string // all lines received
+
+	discards bool // the next line
+	barriers int
 }
 
 var tagged = regexp.MustCompile(`^s[0-9]+ `)
@@ -47,6 +53,7 @@ func play(t testing.TB, greeting string, steps ...step) *script {
 
 func (s *script) say(text string) {
 	text, hangUp := strings.CutSuffix(text, "\x00")
+	text, s.discards = strings.CutSuffix(text, discardNext)
 	text = strings.NewReplacer("\n", "\r\n", "$ ", s.tag+" ", `"$"`, `"`+s.tag+`"`).Replace(text)
 	s.nc.Send(text)
 	if hangUp {
@@ -62,7 +69,12 @@ func (s *script) hear(b []byte) {
 			return
 		}
 		s.got = rest
+		if s.discards {
+			s.discards = false
+			continue
+		}
 		if barrier.MatchString(line) {
+			s.barriers++
 			s.nc.Send(strings.Fields(line)[0] + " OK\r\n")
 			continue
 		}

@@ -25,7 +25,7 @@ type writer struct {
 	// These fields describe the command while it is composed.
 	start    int // its index in e.Buf
 	literals []literal
-	invalid  bool // one of its parts
+	fault    string // why one of its parts is invalid, or empty
 
 	// refused is set if the server has ended the command before it was complete. The rest must not
 	// be sent.
@@ -53,7 +53,7 @@ func (w *writer) command(p *pending) {
 	}
 	w.c.traceCommand()
 	w.compose(p)
-	if w.invalid {
+	if w.fault != "" {
 		w.reject()
 		return
 	}
@@ -68,6 +68,9 @@ func (w *writer) command(p *pending) {
 	if mayEcho {
 		w.awaitEndOfEcho()
 	}
+	if w.refused {
+		w.checkForSkip()
+	}
 	if len(w.e.Buf) > flushSize {
 		w.flush()
 	}
@@ -77,7 +80,7 @@ func (w *writer) command(p *pending) {
 func (w *writer) compose(p *pending) {
 	w.p = p
 	w.refused = false
-	w.invalid = false
+	w.fault = ""
 	w.literals = nil
 	w.start = len(w.e.Buf)
 	w.e.UTF8 = w.c.utf8
@@ -95,7 +98,7 @@ func (w *writer) reject() {
 	w.e.Buf = w.e.Buf[:w.start]
 	w.p.done = true
 	w.p.unsent = true
-	w.p.cmd.reply().Err = unsentError(w.p.cmd)
+	w.p.cmd.reply().Err = unsentError(w.p.cmd, w.fault)
 }
 
 // sendInParts writes the composed command again, with the literals in their places. If it has a string as a
@@ -192,6 +195,9 @@ func (w *writer) await() {
 		w.err = err
 	}
 	w.refused = w.err == nil && !ok
+	if w.refused {
+		w.c.suspectSkip(w.p.cmd)
+	}
 }
 
 // respond waits for the server's "+", and answers with a line of base64.
