@@ -100,7 +100,7 @@ type OAuth struct {
 	// other people's mail.
 	UnverifiedEmail bool `toml:"unverified_email"`
 	// Whether a connection is closed when its token expires. The client then logs in with its next
-	// token.
+	// token. A POP3 session always continues, because it sees no new mail.
 	EndAtExpiry bool `toml:"end_at_expiry" default:"true"`
 	// The URL at which the provider verifies tokens that are not signed (RFC 7662).
 	Introspection string `toml:"introspection" empty:"widens"`

@@ -73,14 +73,16 @@ func (l *link) serveLocal() passEnd {
 // like those that it passes to a server.
 type localConn struct{ link *link }
 
-// tokenExpired ends a local session as it ends one of IMAP. A backend decides for its own.
+// tokenExpired ends a local ManageSieve session as it ends one of IMAP. A backend decides for its own.
 const tokenExpired frontend.Reason = "the token has expired, log in again"
 
 // patience returns how long the session may wait for its client, and the reason for its end after that.
 func (c localConn) patience() (time.Duration, frontend.Reason) {
 	autologout := c.link.server.Local.Autologout
 	expires := c.link.Login.Expires
-	if !expires.IsZero() && time.Until(expires) < autologout {
+	// A POP3 session sees no new mail, and its client needs QUIT to delete the mail that it has fetched.
+	endsWithToken := c.link.Service != POP3 && !expires.IsZero()
+	if endsWithToken && time.Until(expires) < autologout {
 		return time.Until(expires), tokenExpired
 	}
 	return autologout, frontend.Timeout

@@ -42,7 +42,7 @@ func (s echoSession) Serve(ctx context.Context, conn io.ReadWriter) error {
 }
 
 // startLocal serves POP3 by a LocalService, which cannot open the account of "broken". The login of
-// "token" expires.
+// "token" expires at once.
 func startLocal(t *testing.T, autologout time.Duration) (*passthroughTest, func() *dialogue) {
 	service := &LocalService{Capabilities: []string{"UIDL"}, Autologout: autologout}
 	service.Open = func(_ context.Context, login auth.Login, _ netip.Addr) (LocalSession, error) {
@@ -56,7 +56,7 @@ func startLocal(t *testing.T, autologout time.Duration) (*passthroughTest, func(
 		o.Login = func(ctx context.Context, _ Service, _ netip.Addr, c auth.Credentials, connect ConnectFunc) (*Target, error) {
 			target := &Target{Local: service, Login: auth.Login{Name: c.User}}
 			if c.User == "token" {
-				target.Login.Expires = time.Now().Add(time.Millisecond)
+				target.Login.Expires = time.Now()
 			}
 			return target, connect(ctx, target)
 		}
@@ -100,9 +100,9 @@ func TestLocalSessionEnds(t *testing.T) {
 		_, dial := startLocal(t, time.Millisecond)
 		dial().say(localLogin, localLoggedIn+"\n"+goodbye(frontend.Timeout))
 	})
-	t.Run("with its token", func(t *testing.T) {
+	t.Run("not with its token", func(t *testing.T) {
 		_, dial := startLocal(t, time.Hour)
-		dial().say("USER token\nPASS secret", localLoggedIn+"\n"+goodbye(tokenExpired))
+		dial().say("USER token\nPASS secret\nDELE 1\nQUIT", localLoggedIn+"\n+OK token DELE 1\n+OK token QUIT")
 	})
 	for _, command := range []string{"STAT", "wait"} {
 		t.Run("by a kick after "+command, func(t *testing.T) {
@@ -124,4 +124,17 @@ func TestLocalSessionEnds(t *testing.T) {
 		idle.say("", goodbye(ending.Moved))
 		deleting.say("DELE 2\nQUIT", "+OK ann DELE 2\n+OK ann QUIT")
 	})
+}
+
+func TestOnlyPOP3OutlivesItsToken(t *testing.T) {
+	for service, want := range map[Service]frontend.Reason{POP3: frontend.Timeout, ManageSieve: tokenExpired} {
+		l := &link{
+			Session: &Session{Service: service, Login: auth.Login{Expires: time.Now().Add(time.Minute)}},
+			server:  &server{Target: &Target{Local: &LocalService{Autologout: time.Hour}}},
+		}
+		patience, why := localConn{l}.patience()
+		if why != want || (patience == time.Hour) != (service == POP3) {
+			t.Errorf("%v waits for %v, and ends with %q", service, patience, why)
+		}
+	}
 }
