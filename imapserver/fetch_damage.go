@@ -3,46 +3,35 @@ package imapserver
 import (
 	"bytes"
 	"io"
-	"sync"
 
-	"github.com/starling-mail/starling/internal/base/lru"
+	"github.com/starling-mail/starling/internal/mailstore/suspects"
 	"github.com/starling-mail/starling/mailbox"
 )
 
 // A damaged message shows only while it is read. Once the size of a literal has been sent, the
 // server can only close the connection, and the client would ask for the same message again and
 // again. So FETCH reads the first maxPrefetch bytes before it answers, and all bytes of a message
-// that has already ended a connection.
-const (
-	maxPrefetch = 1 << 20
-	maxSuspects = 10_000 // messages that a suspectSet remembers
-)
+// that is a suspect already.
+const maxPrefetch = 1 << 20
 
-// A suspectSet has the messages that could not be read to their end while they were being sent.
-type suspectSet struct {
-	mu       sync.Mutex
-	messages lru.Map[bodyKey, struct{}]
+func (w *sectionWriter) suspectKey() suspects.Key {
+	return suspects.Key{Box: w.key.box, UID: w.key.uid}
 }
 
-func (s *suspectSet) add(key bodyKey) {
-	s.mu.Lock()
-	defer s.mu.Unlock()
-	s.messages.At(key, 1)
-	if s.messages.Size() > maxSuspects {
-		s.messages.RemoveOldest()
-	}
-}
-
-func (s *suspectSet) has(key bodyKey) bool {
-	s.mu.Lock()
-	defer s.mu.Unlock()
-	return s.messages.Get(key) != nil
+// addSuspect records that the message could not be read.
+func (w *sectionWriter) addSuspect(cause error) {
+	w.srv.opts.Suspects.Add(suspects.Message{
+		Key:     w.suspectKey(),
+		User:    w.user.Name,
+		Mailbox: w.session.name,
+		Damaged: mailbox.KindOf(cause) == mailbox.Corrupt && !w.account.onBackend(),
+	})
 }
 
 // prefetch reads the prepared sections before the response begins, so that damage can still be
 // answered with NO.
 func (w *sectionWriter) prefetch() error {
-	suspect := w.srv.suspects.has(w.key)
+	suspect := w.srv.opts.Suspects.Has(w.suspectKey())
 	size := int64(0)
 	for i := range w.pieces {
 		size += w.pieces[i].size
@@ -68,6 +57,9 @@ func (w *sectionWriter) prefetch() error {
 		}
 		if err != nil {
 			return unreadable(err)
+		}
+		if suspect && section.Size() == w.body.Size() {
+			w.srv.opts.Suspects.Remove(w.suspectKey())
 		}
 		p.data = io.MultiReader(bytes.NewReader(head), section)
 	}

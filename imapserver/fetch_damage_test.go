@@ -4,11 +4,13 @@ import (
 	"context"
 	"strings"
 	"testing"
+	"time"
 
 	"github.com/emersion/go-imap/v2"
 
 	"github.com/starling-mail/starling/imapserver"
 	"github.com/starling-mail/starling/internal/mailstore"
+	"github.com/starling-mail/starling/internal/mailstore/suspects"
 	"github.com/starling-mail/starling/mailbox"
 )
 
@@ -99,5 +101,25 @@ func TestDamageStaysUnread(t *testing.T) {
 	}
 	if lines, _ := c.do("SEARCH UNSEEN"); len(lines) != 1 || strings.TrimSpace(lines[0]) != "* SEARCH 1" {
 		t.Errorf("unread: %q", lines)
+	}
+}
+
+// TestDamageIsRecorded: the node's record has a damaged message until a client has read all of it.
+func TestDamageIsRecorded(t *testing.T) {
+	t.Parallel()
+	h := newHost(t, imapserver.DefaultSettings())
+	h.options.Suspects = new(suspects.Set)
+	h.deliver(2, 100_000)
+	c := selectDamaged(h, 1, 90_000)()
+	c.do("FETCH 1:2 BODY[]")
+	c.ok("FETCH 1 BODY[]<0.1000>")
+	got := h.options.Suspects.DamagedSince(time.Time{})
+	if len(got) != 1 || got[0].UID != 1 || got[0].User != "alice" || got[0].Mailbox != mailbox.Inbox {
+		t.Errorf("the record has %+v", got)
+	}
+	c.ok("LOGOUT")
+	selectDamaged(h, 0, 0)().ok("FETCH 1 BODY[]")
+	if got := h.options.Suspects.DamagedSince(time.Time{}); len(got) > 0 {
+		t.Errorf("after the repair, the record has %+v", got)
 	}
 }

@@ -239,8 +239,8 @@ func (w *sectionWriter) write() error {
 		default:
 			w.enc.FetchSectionLiteral(p.section, p.size, p.binary)
 			err := w.copyLiteral(p.data, p.size, p.noNUL)
-			if _, cut := errors.AsType[*cutShortError](err); cut {
-				w.srv.suspects.add(w.key)
+			if cut, ok := errors.AsType[*cutShortError](err); ok {
+				w.addSuspect(cut.err)
 			}
 			if err != nil {
 				return err

@@ -16,6 +16,7 @@ import (
 	"github.com/starling-mail/starling/internal/format/message"
 	"github.com/starling-mail/starling/internal/frontend"
 	"github.com/starling-mail/starling/internal/mailstore"
+	"github.com/starling-mail/starling/internal/mailstore/suspects"
 	"github.com/starling-mail/starling/internal/network/clientconn"
 	"github.com/starling-mail/starling/internal/network/park"
 	"github.com/starling-mail/starling/internal/telemetry/errorlog"
@@ -47,7 +48,6 @@ type Server struct {
 	relaySteps   sync.Pool     // of *relayStep
 	bodies       bodyCache
 	partIndexes  lru.Expiring[partKey, *message.PartIndex]
-	suspects     suspectSet
 	downloads    downloadSet
 	guests       guests // connections that have selected mailboxes of other users
 	followers    guests // connections that follow mailboxes by NOTIFY: new rights may concern them
@@ -98,6 +98,9 @@ func New(o Options) (*Server, error) {
 	s.closing, s.beginClose = context.WithCancel(s.commands)
 	s.SetSettings(o.Settings)
 	s.SetPolicy(Policy{})
+	if o.Suspects == nil {
+		s.opts.Suspects = new(suspects.Set)
+	}
 	if o.Sharing == nil {
 		s.opts.Lacks |= mailstore.Sharing
 	} else {

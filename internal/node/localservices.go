@@ -31,12 +31,14 @@ func (n *storeStage) pop3Service() *passthrough.LocalService {
 			return nil, err
 		}
 		return pop3.Open(ctx, pop3.Options{
-			Store:   n.local,
-			Account: login.Account,
-			UIDL:    format,
-			Actor:   pop3Actor(login, remote),
-			Confirm: n.confirmation(login),
-			Log:     n.log.With().Str("user", login.Name).Logger(),
+			Store:    n.local,
+			Account:  login.Account,
+			User:     login.Name,
+			UIDL:     format,
+			Suspects: &n.suspects,
+			Actor:    pop3Actor(login, remote),
+			Confirm:  n.confirmation(login),
+			Log:      n.log.With().Str("user", login.Name).Logger(),
 		})
 	}
 	return &passthrough.LocalService{Capabilities: pop3.Capabilities, Autologout: c.IMAP.Autologout, Open: open}

@@ -66,6 +66,7 @@ func (n *eventStage) problems() (list []status.ReportedProblem) {
 			})
 		}
 	}
+	list = append(list, n.damagedMail()...)
 	cause := wrongStoreKind(n.config.Load())
 	last := n.deferrals.last.Load()
 	if cause == "" && last != nil && time.Since(last.at) < deferralWindow {

@@ -12,6 +12,7 @@ import (
 	"github.com/starling-mail/starling/internal/mailstore"
 	"github.com/starling-mail/starling/internal/mailstore/blob"
 	"github.com/starling-mail/starling/internal/mailstore/cleanup"
+	"github.com/starling-mail/starling/internal/mailstore/suspects"
 	"github.com/starling-mail/starling/internal/proxy"
 	"github.com/starling-mail/starling/internal/proxy/oauth/grant"
 	"github.com/starling-mail/starling/internal/search/opensearch"
@@ -35,6 +36,7 @@ type storeStage struct {
 	push        *push.Service        // nil unless it is configured
 	openSearch  *opensearch.Index    // nil unless it is configured
 	traces      *tracing.Hub
+	suspects    suspects.Set // the messages that IMAP or POP3 could not read
 }
 
 // newStoreStage opens the local store with open. The error is of kind mailbox.InUse if another

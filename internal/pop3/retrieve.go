@@ -35,7 +35,7 @@ func (s *Session) send(ctx context.Context, req request, status string, bodyLine
 		s.say("-ERR Another client has deleted the message")
 		return false, nil
 	case mailbox.KindOf(err) == mailbox.Corrupt: // it must not block the messages after it
-		s.log.Error().Err(err).Uint32("uid", uint32(req.message.uid)).Msg("a message cannot be read")
+		s.noteDamage(ctx, req, err)
 		req.message.unreadable = true
 		s.say("-ERR [SYS/PERM] The message is damaged")
 		return false, nil
@@ -50,6 +50,9 @@ func (s *Session) send(ctx context.Context, req request, status string, bodyLine
 	}
 	s.say(status)
 	err = copyLines(s.w, text, s.buffer, bodyLines)
+	if mailbox.KindOf(err) == mailbox.Corrupt {
+		s.noteDamage(ctx, req, err)
+	}
 	if err != nil {
 		return false, err // without the final dot, so the client discards the message
 	}

@@ -19,6 +19,7 @@ import (
 	"github.com/starling-mail/starling/internal/format/uidl"
 	"github.com/starling-mail/starling/internal/mailstore"
 	"github.com/starling-mail/starling/internal/mailstore/guarded"
+	"github.com/starling-mail/starling/internal/mailstore/suspects"
 	"github.com/starling-mail/starling/mailbox"
 )
 
@@ -43,7 +44,10 @@ type Store interface {
 type Options struct {
 	Store   Store
 	Account mailbox.AccountID
+	User    string // the account's name
 	UIDL    uidl.Format
+	// Suspects are the messages that the node's sessions, also those of IMAP, could not read.
+	Suspects *suspects.Set
 	// Actor names the client in the record of deleted mail (mailstore.WithActor).
 	Actor string
 	// Confirm asks the store whether the login still holds (P10). Its error ends the session.
@@ -57,6 +61,10 @@ type Session struct {
 	uidl uidl.Format
 	log  zerolog.Logger
 
+	user            string
+	suspects        *suspects.Set
+	hasSoughtDamage bool // see noteDamage
+
 	w      *bufio.Writer // keeps its first error, which the next Flush returns
 	buffer []byte        // for reading messages; nil before the first
 	quit   bool          // the client has sent QUIT
@@ -68,7 +76,9 @@ func Open(ctx context.Context, o Options) (*Session, error) {
 	if err != nil {
 		return nil, err
 	}
-	return &Session{drop: drop, uidl: o.UIDL, log: o.Log}, nil
+	s := &Session{drop: drop, uidl: o.UIDL, log: o.Log, user: o.User, suspects: o.Suspects}
+	s.leaveOutDamaged(ctx)
+	return s, nil
 }
 
 var errLongLine = errors.New("the command is too long")

@@ -21,6 +21,7 @@ import (
 	"github.com/starling-mail/starling/internal/format/uidl"
 	"github.com/starling-mail/starling/internal/mailstore"
 	"github.com/starling-mail/starling/internal/mailstore/memory"
+	"github.com/starling-mail/starling/internal/mailstore/suspects"
 	"github.com/starling-mail/starling/mailbox"
 )
 
@@ -36,6 +37,7 @@ type site struct {
 	revoked bool
 
 	bodiesOpened int
+	suspects     suspects.Set
 
 	beforePage func()
 	bodyErr    error          // of the message with the UID 1
@@ -112,7 +114,7 @@ func (s *site) Expunge(ctx context.Context, box mailbox.ID, uids imap.UIDSet) (*
 	return s.Store.Expunge(ctx, box, uids)
 }
 
-func (s *site) open() (*Session, error) {
+func (s *site) options() Options {
 	format, err := uidl.Parse("id%u")
 	s.check(err)
 	confirm := func(context.Context) error {
@@ -121,7 +123,11 @@ func (s *site) open() (*Session, error) {
 		}
 		return nil
 	}
-	return Open(s.t.Context(), Options{Store: s, Account: s.inbox.Account, UIDL: format, Confirm: confirm, Log: zerolog.Nop()})
+	return Options{Store: s, Account: s.inbox.Account, User: "ann", UIDL: format, Suspects: &s.suspects, Confirm: confirm, Log: zerolog.Nop()}
+}
+
+func (s *site) open() (*Session, error) {
+	return Open(s.t.Context(), s.options())
 }
 
 func (s *site) login() *Session {
