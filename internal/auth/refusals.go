@@ -9,20 +9,20 @@ import (
 	"time"
 )
 
-// A Refusal is a series of refused logins with the same name, address and reason.
+// A Refusal is a series of refused logins with the same name, address, protocol and reason.
 type Refusal struct {
 	User    string     `json:"user"` // as the client has sent it; long names are cut off
 	Address netip.Addr `json:"address,omitzero"`
 	// Reason is a reason in docs/reference/logs.md, or "disabled", "expired", "throttled",
 	// "oauth", "not-authorized" or ReasonUnavailable.
-	Reason string    `json:"reason"`
-	Count  int       `json:"count"`
-	Last   time.Time `json:"last"`
-	Node   string    `json:"node,omitempty"`
-	// Protocol and Text are those of the last login. Text is the answer of the server or source that
-	// has refused it, or the error for ReasonUnavailable.
-	Protocol string `json:"protocol,omitempty"`
-	Text     string `json:"text,omitempty"`
+	Reason   string    `json:"reason"`
+	Count    int       `json:"count"`
+	Last     time.Time `json:"last"`
+	Node     string    `json:"node,omitempty"`
+	Protocol string    `json:"protocol,omitempty"`
+	// Text is the answer of the server or source that has refused the last login, or the error for
+	// ReasonUnavailable.
+	Text string `json:"text,omitempty"`
 }
 
 // ReasonUnavailable is the Reason of a login that could not be checked or completed.
@@ -35,9 +35,10 @@ const maxRefusalText = 400
 const maxRefusals = 1000
 
 type refusalKey struct {
-	user    string
-	address netip.Addr
-	reason  string
+	user     string
+	address  netip.Addr
+	protocol string
+	reason   string
 }
 
 // refusals has the latest refused logins.
@@ -57,14 +58,15 @@ func (r *refusals) add(c Credentials, address netip.Addr, reason string, err err
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	user := shorten(c.User)
-	v := r.table.at(refusalKey{user, address, reason})
+	protocol := cmp.Or(c.Protocol, ProtocolIMAP)
+	v := r.table.at(refusalKey{user, address, protocol, reason})
 	*v = Refusal{
 		User:     user,
 		Address:  address,
 		Reason:   reason,
 		Count:    v.Count + 1,
 		Last:     time.Now(),
-		Protocol: cmp.Or(c.Protocol, ProtocolIMAP),
+		Protocol: protocol,
 		Text:     text,
 	}
 }

@@ -47,3 +47,14 @@ func TestRefusedIdentityIsNoOutage(t *testing.T) {
 		t.Errorf("%v, %+v", err, list)
 	}
 }
+
+func TestEachProtocolHasItsRefusal(t *testing.T) {
+	s := newTestServer(t, func(o *Options) { o.Throttle.Disabled = true })
+	for _, protocol := range []string{ProtocolPOP3, ProtocolIMAP, ProtocolPOP3} {
+		_, _ = s.Authenticate(t.Context(), testRemote, Credentials{User: "al", Password: "wrong", Protocol: protocol})
+	}
+	got := s.Refusals()
+	if len(got) != 2 || got[0].Protocol != ProtocolPOP3 || got[0].Count != 2 || got[1].Protocol != ProtocolIMAP {
+		t.Errorf("got %+v", got)
+	}
+}
