@@ -17,6 +17,7 @@ import (
 	"os"
 	"os/exec"
 	"path/filepath"
+	"slices"
 	"strings"
 	"time"
 )
@@ -38,6 +39,16 @@ type event struct {
 	User    string `json:"user"`
 	Mailbox string `json:"mailbox"`
 	Added   string `json:"added"` // UIDs
+	// The webhook needs describe = true for these two.
+	Uses    []string `json:"special_use"`
+	Message struct {
+		Arrived bool `json:"arrived"`
+	} `json:"message"`
+}
+
+// isIn reports whether the event's mailbox has a special use, or one of the names by which clients go without it.
+func (e event) isIn(use string, names ...string) bool {
+	return slices.Contains(e.Uses, use) || slices.Contains(names, e.Mailbox)
 }
 
 // fetch returns the messages with the given UIDs.
@@ -88,15 +99,17 @@ func (l *learner) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 }
 
 func (l *learner) handle(ctx context.Context, e event) error {
-	if e.Added == "" || e.Mailbox == "Trash" {
+	isDelivery := e.Message.Arrived // and so no decision of a user
+	if e.Added == "" || isDelivery || e.isIn(`\Trash`, "Trash") {
 		return nil
 	}
 	messages, err := l.fetch(ctx, e)
 	if err != nil {
 		return err
 	}
+	isInJunk := e.isIn(`\Junk`, "Junk", "Spam")
 	for _, message := range messages {
-		if lesson := lessonOf(e.Mailbox, message); lesson != "" {
+		if lesson := lessonOf(isInJunk, message); lesson != "" {
 			if err := l.teach(ctx, lesson, message); err != nil {
 				return err
 			}
@@ -107,7 +120,7 @@ func (l *learner) handle(ctx context.Context, e event) error {
 
 // lessonOf returns the path of Rspamd's controller for a message, or nothing if the filter was
 // right.
-func lessonOf(mailbox string, message []byte) string {
+func lessonOf(isInJunk bool, message []byte) string {
 	m, err := mail.ReadMessage(bytes.NewReader(message))
 	if err != nil {
 		return ""
@@ -115,9 +128,9 @@ func lessonOf(mailbox string, message []byte) string {
 	// The filter of docs/guides/sieve.md looks at the same two headers.
 	marked := strings.EqualFold(m.Header.Get("X-Spam"), "yes") || strings.EqualFold(m.Header.Get("X-Spam-Flag"), "yes")
 	switch {
-	case mailbox == "Junk" && !marked:
+	case isInJunk && !marked:
 		return "/learnspam"
-	case mailbox != "Junk" && marked:
+	case !isInJunk && marked:
 		return "/learnham"
 	}
 	return ""

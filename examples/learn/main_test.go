@@ -20,16 +20,19 @@ func TestLearner(t *testing.T) {
 		return [][]byte{[]byte("Subject: a\r\n\r\n"), []byte("X-Spam: Yes\r\n\r\n"), []byte("X-Spam-Flag: YES\r\n\r\n")}, nil
 	}}
 	for _, c := range []struct {
-		token, mailbox string
-		want           []string
+		token, mailbox, more string
+		want                 []string
 	}{
-		{"secret", "Junk", []string{"/learnspam"}},
-		{"secret", "INBOX", []string{"/learnham", "/learnham"}},
-		{"secret", "Trash", nil},
-		{"", "Junk", nil},
+		{"secret", "Junk", "", []string{"/learnspam"}},
+		{"secret", "Unwanted", `, "special_use": ["\\Junk"]`, []string{"/learnspam"}},
+		{"secret", "INBOX", "", []string{"/learnham", "/learnham"}},
+		{"secret", "Shop", `, "message": {"arrived": true}`, nil},
+		{"secret", "Trash", "", nil},
+		{"secret", "Bin", `, "special_use": ["\\Trash"]`, nil},
+		{"", "Junk", "", nil},
 	} {
 		lessons = nil
-		r := httptest.NewRequestWithContext(t.Context(), "POST", "/", strings.NewReader(`{"user": "a", "mailbox": "`+c.mailbox+`", "added": "1:2"}`))
+		r := httptest.NewRequestWithContext(t.Context(), "POST", "/", strings.NewReader(`{"user": "a", "mailbox": "`+c.mailbox+`", "added": "1:2"`+c.more+`}`))
 		r.Header.Set("Authorization", c.token)
 		w := httptest.NewRecorder()
 		l.ServeHTTP(w, r)
