@@ -1,10 +1,12 @@
 package main
 
 import (
+	"bufio"
 	"errors"
 	"fmt"
 	"io"
 	"strings"
+	"time"
 
 	"github.com/spf13/cobra"
 
@@ -14,6 +16,7 @@ import (
 	"github.com/starling-mail/starling/internal/config"
 	"github.com/starling-mail/starling/internal/filters"
 	"github.com/starling-mail/starling/internal/filters/scriptdir"
+	"github.com/starling-mail/starling/internal/format/message"
 )
 
 func (a *app) sieveCommand() *cobra.Command {
@@ -23,7 +26,7 @@ func (a *app) sieveCommand() *cobra.Command {
 		Long: `Show, change, test and import the Sieve scripts of the users of the built-in store. A user can
 have several scripts, and the active one filters the mail. See docs/guides/sieve.md.`,
 	}
-	return group(cmd, a.sieveList(), a.sieveGet(), a.sievePut(), a.sieveActivate(), a.sieveDelete(),
+	return group(cmd, a.sieveList(), a.sieveGet(), a.sievePut(), a.sieveActivate(), a.sieveStop(), a.sieveDelete(),
 		a.sieveTest(), a.sieveImport(), a.sieveExport())
 }
 
@@ -42,7 +45,10 @@ func (a *app) sieveList() *cobra.Command {
 		Short: "List the scripts of one user or of all, and where they forward mail",
 		Long: `List the scripts of one user or of all. Beside the active script are the addresses that get
 redirects or notifications from it, or from a script that it includes, and whether it has a
-vacation reply. "any address" means that a variable decides.`,
+vacation reply. "any address" means that a variable decides. The settings of "imapd user vacation"
+and "imapd user forward" have rows of their own.
+
+A script is "failing" if it has failed at a delivery in the last 7 days, and is unchanged since.`,
 		Args: cobra.MaximumNArgs(1),
 		RunE: func(_ *cobra.Command, args []string) error {
 			var o admin.ListScripts
@@ -56,9 +62,19 @@ vacation reply. "any address" means that a variable decides.`,
 			if a.json {
 				return printJSON(a.stdout, append([]admin.UserScripts{}, users...))
 			}
+			a.warnOfFailures(users)
 			return writeScripts(a.stdout, users)
 		},
 	})
+}
+
+func (a *app) warnOfFailures(users []admin.UserScripts) {
+	for _, u := range users {
+		if u.Failure != nil {
+			at := u.Failure.At.Local().Format(time.DateTime)
+			a.warn(display.Printable(fmt.Sprintf("the filter of %s has failed at %s: %s", u.User, at, u.Failure.Text)))
+		}
+	}
 }
 
 func writeScripts(w io.Writer, users []admin.UserScripts) error {
@@ -68,9 +84,19 @@ func writeScripts(w io.Writer, users []admin.UserScripts) error {
 			state, forwardings := "inactive", ""
 			if script.Active {
 				state = "active"
-				forwardings = u.Forwardings.String()
+				forwardings = u.ScriptForwardings().String()
+			}
+			if script.Active && u.Failure != nil {
+				state = "failing"
 			}
 			rows = append(rows, []any{u.User, script.Name, script.Size, state, forwardings})
+		}
+		vacation, forwarding := u.Settings.Vacation, u.Settings.Forwarding
+		if vacation.Text != "" {
+			rows = append(rows, []any{u.User, "(user vacation)", "-", vacation.State(), vacation.String()})
+		}
+		if len(forwarding.To) > 0 {
+			rows = append(rows, []any{u.User, "(user forward)", "-", "active", forwarding.String()})
 		}
 	}
 	return writeTable(w, rows, "USER\tSCRIPT\tBYTES\tSTATE\tFORWARDINGS", func(row []any) []any { return row })
@@ -132,8 +158,8 @@ func (a *app) sieveActivate() *cobra.Command {
 	cmd := &cobra.Command{
 		Use:   "activate USER [NAME]",
 		Short: "Choose the script that filters a user's mail",
-		Long: `Choose the script that filters a user's mail. With --none, no script of the user does, which also
-ends the user's forwardings and vacation reply. The rules in sieve.before still apply.`,
+		Long: `Choose the script that filters a user's mail. With --none, no script of the user does. The
+site's rules, "imapd user vacation" and "imapd user forward" still apply.`,
 		Example: `  imapd sieve activate alice@example.org rules
   imapd sieve activate alice@example.org --none`,
 		Args: cobra.RangeArgs(1, 2),
@@ -146,7 +172,11 @@ ends the user's forwardings and vacation reply. The rules in sieve.before still 
 			if hasName {
 				o.Name = args[1]
 			}
-			return a.change(o)
+			err := a.change(o)
+			if err == nil && none {
+				a.warnOfForwardings(args[0]) // those of the settings
+			}
+			return err
 		},
 	}
 	cmd.Flags().BoolVar(&none, "none", false, "filter with none of the user's scripts")
@@ -169,33 +199,38 @@ func (a *app) sieveTest() *cobra.Command {
 	cmd := &cobra.Command{
 		Use:   "test USER FILE",
 		Short: "Show what the filters would do with a message",
-		Long: `Show what sieve.before and the user's active script would do with the message in FILE, which
-may be - for standard input. Nothing is stored, sent or recorded. USER may be any address of the
-user, also with a detail.
+		Long: `Show what the site's rules and the user's script and settings would do with the message in FILE,
+which may be - for standard input. Each action names its script and line. Nothing is stored, sent or
+recorded. USER may be any address of the user, also with a detail.
 
 The exit code is 3 if a script has a fault. A delivery would then keep the message.`,
 		Example: "  imapd sieve test alice+lists@example.org message.eml --from list@example.com",
 		Args:    cobra.ExactArgs(2),
-		RunE: func(_ *cobra.Command, args []string) error {
-			report, err := a.simulate(args[0], from, args[1])
+		RunE: func(cmd *cobra.Command, args []string) error {
+			var sender *string
+			if cmd.Flags().Changed("from") {
+				sender = &from
+			}
+			report, err := a.simulate(args[0], sender, args[1])
 			if err != nil {
 				return err
 			}
 			return a.showActions(report)
 		},
 	}
-	cmd.Flags().StringVar(&from, "from", "", "sender's `address` in the envelope; without one, no vacation reply is due")
+	cmd.Flags().StringVar(&from, "from", "", "sender's `address` in the envelope, instead of that in Return-Path; without one, no vacation reply is due")
 	annotateFlags(cmd, emptyValue, "from")
 	return a.withJSON("a JSON object", cmd)
 }
 
-func (a *app) simulate(to, from, path string) (filters.Report, error) {
+// simulate takes the sender from the message if from is nil.
+func (a *app) simulate(to string, from *string, path string) (filters.Report, error) {
 	file, err := a.open(path)
 	if err != nil {
 		return filters.Report{}, err
 	}
 	defer file.Close()
-	message, err := readSample(file)
+	sample, err := readSample(file)
 	if err != nil {
 		return filters.Report{}, err
 	}
@@ -203,7 +238,24 @@ func (a *app) simulate(to, from, path string) (filters.Report, error) {
 	if err != nil {
 		return filters.Report{}, err
 	}
-	return c.Simulate(c.ctx, to, from, message)
+	text := bufio.NewReaderSize(sample, returnPathWithin)
+	if from == nil {
+		start, _ := text.Peek(returnPathWithin) // the message may be shorter
+		from = new(returnPath(start))
+	}
+	return c.Simulate(c.ctx, to, *from, text)
+}
+
+// returnPathWithin is the part of a message that is searched for Return-Path, in bytes. Deliveries put it first.
+const returnPathWithin = 64 << 10
+
+// returnPath returns the address in the first Return-Path of a message's header, or "".
+func returnPath(start []byte) string {
+	values := message.FieldValues(start, "Return-Path")
+	if len(values) == 0 {
+		return ""
+	}
+	return strings.Trim(values[0], "<> \t")
 }
 
 // readSample is readMessage for a file that somebody may have written in an editor.

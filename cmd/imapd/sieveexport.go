@@ -18,7 +18,7 @@ func (a *app) sieveExport() *cobra.Command {
 		Short: "Write all scripts into a directory, for Dovecot",
 		Long: `Write the scripts of all users into a new or empty directory, in the layout that "imapd sieve
 import" and Dovecot read. Each alias gets a link to the directory of its user. The rules in
-sieve.before are not exported. The scripts stay in the store, with a mark for a later import.
+sieve.before and sieve.after are not exported. The scripts stay in the store, with a mark for a later import.
 
 Only the owner can read the files, so give them to Dovecot's user: chown -R mail: DIR
 
@@ -62,11 +62,16 @@ func (a *app) writeHomes(w *scriptdir.Writer, users []admin.User) (exported, fai
 		if err != nil {
 			return exported, failed, err
 		}
-		if len(set.Texts) == 0 {
+		settings := set.Settings.Script()
+		if len(set.Texts) == 0 && settings == "" {
 			continue
 		}
+		if settings != "" {
+			a.warn(fmt.Sprintf("the vacation reply and forwarding of %s are in %s, which neither Dovecot nor an import reads by itself",
+				u.Name, scriptdir.SettingsFile))
+		}
 		a.warnOfExtensions(u.Name, set)
-		err = w.Write(u.Name, u.Aliases, scriptdir.Scripts{Texts: set.Strings(), Active: set.Active})
+		err = w.Write(u.Name, u.Aliases, scriptdir.Scripts{Texts: set.Strings(), Active: set.Active, Settings: settings})
 		if err != nil {
 			failed++
 			fmt.Fprintln(a.stdout, display.Printable(u.Name+": "+err.Error()))

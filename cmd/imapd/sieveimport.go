@@ -27,10 +27,12 @@ func (a *app) sieveImport() *cobra.Command {
 		Short: "Copy Dovecot's scripts into the store",
 		Long: `Copy Dovecot's scripts into the store. Those of alice@example.org are the files
 DIR/example.org/alice/sieve/NAME.sieve, and the link DIR/example.org/alice/.dovecot.sieve leads to
-the active one. No node needs to run, and nothing in DIR is changed.
+the active one. Otherwise .sieve there counts, or else sieve/dovecot.sieve. Users without an active
+script are named. If DIR has no script at all, the exit code is 1. No node needs to run, and nothing
+in DIR is changed.
 
 A directory that has not changed since its import is skipped, so a second run undoes no edit. The
-first import after "imapd sieve export" compares all directories with the store again. Names without
+first import after "imapd sieve export" compares the exported users' directories with the store again. Names without
 a user are listed and skipped.
 
 A user's scripts are not imported if the active one is faulty, if they exceed store.annotation_size,
@@ -74,7 +76,7 @@ func (i *scriptImport) run(path string) (err error) {
 		return err
 	}
 	if i.dryRun {
-		return i.check(homes)
+		return i.check(homes, path)
 	}
 	c, err := i.app.configWithStore()
 	if err != nil {
@@ -92,6 +94,11 @@ func (i *scriptImport) run(path string) (err error) {
 	err = i.app.printf(summary, display.Count(i.accepted, "user"), i.unchanged, i.unowned, i.failed)
 	if err := errors.Join(err, i.failure()); err != nil {
 		return err
+	}
+	if !isSameFile(filepath.Join(c.Server.DataDir, node.ScriptsLink), path) { // the node waits for its import
+		if err := i.checkLayout(path); err != nil {
+			return err
+		}
 	}
 	return i.finish(c, path)
 }
@@ -116,7 +123,7 @@ func (i *scriptImport) refuseDomain(homes []scriptdir.Home) error {
 }
 
 // check compiles the active scripts.
-func (i *scriptImport) check(homes []scriptdir.Home) error {
+func (i *scriptImport) check(homes []scriptdir.Home, path string) error {
 	for _, home := range homes {
 		scripts, err := i.dir.Read(home)
 		if err == nil && (home.IsLink || len(scripts.Texts) == 0) { // a link's target is checked by itself
@@ -130,10 +137,10 @@ func (i *scriptImport) check(homes []scriptdir.Home) error {
 			continue
 		}
 		i.accepted++
-		i.warnOfSkipped(scripts)
+		i.warnOfHome(home, scripts)
 	}
 	err := i.app.printf("without faults: %s; with faults: %d\n", display.Count(i.accepted, "user"), i.failed)
-	return errors.Join(err, i.failure())
+	return errors.Join(err, i.failure(), i.checkLayout(path))
 }
 
 // importHome reports the faults of a home itself. It returns an error only if the store fails.
@@ -170,7 +177,7 @@ func (i *scriptImport) store(home scriptdir.Home, user string, scripts scriptdir
 			return nil
 		}
 	}
-	i.warnOfSkipped(scripts)
+	i.warnOfHome(home, scripts)
 	set := admin.NewScriptSet(scripts.Texts, scripts.Active)
 	changed, err := i.app.do(admin.ImportScripts{User: user, Scripts: set, Digest: scripts.Digest(), Replace: i.replace})
 	switch kind := mailbox.KindOf(err); {
@@ -191,7 +198,14 @@ func (i *scriptImport) store(home scriptdir.Home, user string, scripts scriptdir
 	return nil
 }
 
-func (i *scriptImport) warnOfSkipped(scripts scriptdir.Scripts) {
+// warnOfHome names the faults that do not prevent the import of a home.
+func (i *scriptImport) warnOfHome(home scriptdir.Home, scripts scriptdir.Scripts) {
+	if len(scripts.Texts) > 0 && scripts.Active == "" {
+		i.report(home, "no script is active, because no link .dovecot.sieve, .sieve or sieve/dovecot.sieve leads to one")
+	}
+	for _, warning := range (filters.Scripts{Texts: scripts.Texts, Active: scripts.Active}).Warnings() {
+		i.app.warn(display.Printable(home.Name + ": " + warning))
+	}
 	for _, path := range scripts.Skipped {
 		i.app.warn(display.Printable(path) + " is skipped, because it is not a regular file")
 	}
@@ -218,9 +232,25 @@ func (i *scriptImport) failure() error {
 	return &exitError{exitFaults, fmt.Errorf(format, display.Count(i.failed, "name"))}
 }
 
+// checkLayout returns an error if no home had scripts. In the directory of "imapd setup --sieve" of earlier
+// releases that is no mistake.
+func (i *scriptImport) checkLayout(path string) error {
+	if i.accepted+i.unchanged+i.unowned+i.failed > 0 || hasSetupRules(path) {
+		return nil
+	}
+	const format = "no script was found: those of alice@example.org must be the files %s, " +
+		"with a link such as .dovecot.sieve beside that directory. For other layouts, copy them so, or use imapd migrate"
+	return fmt.Errorf(format, display.Printable(filepath.Join(path, "example.org/alice/sieve/NAME.sieve")))
+}
+
+func hasSetupRules(path string) bool {
+	_, err := os.Stat(filepath.Join(path, "spam.sieve"))
+	return err == nil
+}
+
 // finish removes the link that keeps the node from starting, if it leads to the imported directory.
 func (i *scriptImport) finish(c *config.Config, path string) error {
-	if _, err := os.Stat(filepath.Join(path, "spam.sieve")); err == nil && c.Sieve.Before == "" {
+	if hasSetupRules(path) && c.Sieve.Before == "" && c.Sieve.After == "" {
 		i.app.warn("the rules in spam.sieve no longer run: copy that file, and name the copy in sieve.before")
 	}
 	link := filepath.Join(c.Server.DataDir, node.ScriptsLink)

@@ -94,7 +94,7 @@ func ForwardingNote(user string, f filters.Forwardings) string {
 	if f.IsZero() {
 		return ""
 	}
-	const format = `the filter of %s stays active until "imapd sieve activate %s --none", and %s`
+	const format = `until "imapd sieve stop %[2]s", the account %[1]s still %[3]s`
 	return fmt.Sprintf(format, user, display.ShellWord(user), DescribeForwardings(f))
 }
 

@@ -44,6 +44,10 @@ var operations = []handler{
 	answers[PutScript]("PUT /v1/users/{user}/sieve", "sieve put"),
 	answers[ActivateScript]("PUT /v1/users/{user}/sieve/active", "sieve activate"),
 	answers[DeleteScript]("DELETE /v1/users/{user}/sieve", "sieve delete"),
+	answers[GetSettings]("GET /v1/users/{user}/settings", ""),
+	answers[SetVacation]("PUT /v1/users/{user}/vacation", "user vacation"),
+	answers[SetForwarding]("PUT /v1/users/{user}/forward", "user forward"),
+	answers[StopForwardings]("DELETE /v1/users/{user}/forwardings", "sieve stop"),
 	answers[FindOwner]("GET /v1/owner", ""),
 	// The log already has a line for each user whose scripts these change.
 	answers[ImportScripts]("POST /v1/users/{user}/sieve/import", ""),

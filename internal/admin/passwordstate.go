@@ -20,6 +20,8 @@ type Sources interface {
 	// AccountName returns the name of the account that a login would get. The error is of kind
 	// NonExistent if no source can have the user.
 	AccountName(ctx context.Context, name string) (string, error)
+	// Allows reports whether a user may log in by a protocol, as far as the sources can tell without the password.
+	Allows(ctx context.Context, name, protocol string) (bool, error)
 }
 
 // GetPasswordState tells who checks the password of a user.

@@ -169,6 +169,8 @@ func (fakeSources) PasswordOf(_ context.Context, name string, _ bool) (auth.Sour
 	return auth.SourcePassword{}, nil
 }
 
+func (fakeSources) Allows(context.Context, string, string) (bool, error) { return true, nil }
+
 func (f fakeSources) AccountName(ctx context.Context, name string) (string, error) {
 	p, err := f.PasswordOf(ctx, name, true)
 	if p.Source == "" {

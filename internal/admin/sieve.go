@@ -15,11 +15,22 @@ import (
 
 // This file has the operations that read Sieve scripts.
 
-// UserScripts describe the scripts of one user.
+// UserScripts describe the scripts and the settings of one user.
 type UserScripts struct {
 	User        string              `json:"user"`
 	Scripts     []ScriptInfo        `json:"scripts"`
-	Forwardings filters.Forwardings `json:"forwardings"`
+	Forwardings filters.Forwardings `json:"forwardings"` // of the settings and the active script together
+	Settings    filters.Settings    `json:"settings,omitzero"`
+	Failure     *filters.Failure    `json:"failure,omitempty"`
+}
+
+// ScriptForwardings returns those of the active script and of the scripts that it includes.
+func (u UserScripts) ScriptForwardings() filters.Forwardings {
+	var all filters.Forwardings
+	for _, script := range u.Scripts {
+		all = all.With(script.Forwardings)
+	}
+	return all
 }
 
 // A ScriptInfo describes one script.
@@ -27,9 +38,11 @@ type ScriptInfo struct {
 	Name   string `json:"name"`
 	Size   int    `json:"size"` // in bytes
 	Active bool   `json:"active"`
+	// Forwardings are the script's own, if it is active, or included by the active one.
+	Forwardings filters.Forwardings `json:"forwardings,omitzero"`
 }
 
-// ListScripts reports the users who have scripts: all of them, or only User.
+// ListScripts reports the users who have scripts or settings: all of them, or only User.
 type ListScripts struct {
 	User string `json:"user,omitempty"`
 }
@@ -40,30 +53,43 @@ func (o ListScripts) each(ctx context.Context, s *Service, report func(UserScrip
 		return err
 	}
 	for _, u := range users {
-		scripts, err := filters.Read(ctx, s.Store, u.Account)
+		described, err := s.describeScripts(ctx, u)
 		if mailbox.KindOf(err) == mailbox.NonExistent { // removed since the listing
 			continue
 		}
 		if err != nil {
 			return err
 		}
-		if len(scripts.Texts) == 0 {
-			continue
+		if len(described.Scripts) > 0 || !described.Settings.IsZero() {
+			report(described)
 		}
-		described := UserScripts{User: u.Name, Forwardings: scripts.Forwardings()}
-		for _, name := range scripts.Names() {
-			info := ScriptInfo{Name: name, Size: len(scripts.Texts[name]), Active: name == scripts.Active}
-			described.Scripts = append(described.Scripts, info)
-		}
-		report(described)
 	}
 	return nil
+}
+
+func (s *Service) describeScripts(ctx context.Context, u mailbox.User) (UserScripts, error) {
+	scripts, err := filters.Read(ctx, s.Store, u.Account)
+	if err != nil {
+		return UserScripts{}, err
+	}
+	described := UserScripts{User: u.Name, Scripts: []ScriptInfo{}, Forwardings: scripts.Forwardings(), Settings: scripts.Settings}
+	forwardings := scripts.ForwardingsByScript()
+	for _, name := range scripts.Names() {
+		info := ScriptInfo{Name: name, Size: len(scripts.Texts[name]), Active: name == scripts.Active, Forwardings: forwardings[name]}
+		described.Scripts = append(described.Scripts, info)
+	}
+	if scripts.Active != "" || !scripts.Settings.IsZero() {
+		described.Failure, err = scripts.LastFailure(ctx, s.Store, u.Account)
+	}
+	return described, err
 }
 
 // A ScriptSet has the scripts of one user. The texts are bytes, because JSON keeps only valid UTF-8.
 type ScriptSet struct {
 	Texts  map[string][]byte `json:"texts"` // by name
 	Active string            `json:"active,omitempty"`
+	// Settings are set only by GetScripts.
+	Settings filters.Settings `json:"settings,omitzero"`
 }
 
 // NewScriptSet returns a set of these scripts.
@@ -95,10 +121,12 @@ func (o GetScripts) do(ctx context.Context, s *Service) (ScriptSet, error) {
 		return ScriptSet{}, err
 	}
 	scripts, err := filters.Read(ctx, s.Store, u.Account)
-	return NewScriptSet(scripts.Texts, scripts.Active), err
+	set := NewScriptSet(scripts.Texts, scripts.Active)
+	set.Settings = scripts.Settings
+	return set, err
 }
 
-// GetForwardings returns the ways in which a user's active script tells others about the user's mail.
+// GetForwardings returns the ways in which a user's script and settings tell others about the user's mail.
 // A name that the store lacks has none.
 type GetForwardings struct {
 	User string `json:"-"`

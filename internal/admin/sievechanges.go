@@ -173,6 +173,7 @@ func (o AdoptScripts) do(ctx context.Context, s *Service) (warnings []string, er
 	if err := stored.CheckActive(s.ScriptEditor().CanSend); err != nil {
 		warnings = append(warnings, fmt.Sprintf("the active Sieve script does not work here: %v", err))
 	}
+	warnings = append(warnings, stored.Warnings()...)
 	if missing := missingMailboxes(stored.Mailboxes(), boxes); len(missing) > 0 {
 		warnings = append(warnings, "the active Sieve script files into mailboxes that are not among the user's own in the store: "+
 			quoteNames(missing))
@@ -203,7 +204,7 @@ func missingMailboxes(destinations []sieve.Mailbox, boxes []mailstore.Info) (nam
 	for _, wanted := range destinations {
 		fits := func(box mailstore.Info) bool {
 			hasUse := slices.ContainsFunc(box.SpecialUse, func(use imap.MailboxAttr) bool { return strings.EqualFold(string(use), wanted.Use) })
-			return !box.ID.IsZero() && (hasUse || box.Name == mailbox.CanonicalName(wanted.Name))
+			return !box.ID.IsZero() && (hasUse || slices.Contains(filters.Spellings(wanted.Name), box.Name))
 		}
 		if !wanted.Create && !slices.ContainsFunc(boxes, fits) {
 			names = append(names, wanted.Name)

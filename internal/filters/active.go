@@ -62,7 +62,7 @@ func (s Scripts) describeActive() []sieve.Description {
 // AnyAddress stands in Forwardings for an address that a variable decides.
 const AnyAddress = "any address"
 
-// Forwardings are the ways in which an active script tells others about the user's mail.
+// Forwardings are the ways in which an active script or the settings tell others about the user's mail.
 type Forwardings struct {
 	// Addresses get redirects or notifications. They are sorted, and may contain AnyAddress.
 	Addresses []string `json:"addresses,omitempty"`
@@ -81,23 +81,45 @@ func (f Forwardings) String() string {
 	return strings.Join(list, ", ")
 }
 
-// Forwardings returns those of the active script and the scripts that it includes, whether or not a mail
-// reaches their commands.
+// With returns the union of two values.
+func (f Forwardings) With(other Forwardings) Forwardings {
+	addresses := slices.Concat(f.Addresses, other.Addresses)
+	slices.Sort(addresses)
+	return Forwardings{Addresses: slices.Compact(addresses), Vacation: f.Vacation || other.Vacation}
+}
+
+// Forwardings returns those of the settings, the active script and the scripts that it includes.
 func (s Scripts) Forwardings() Forwardings {
-	var f Forwardings
-	for _, description := range s.describeActive() {
-		f.Vacation = f.Vacation || description.Vacation
-		for _, target := range slices.Concat(description.Redirects, description.Notifications) {
-			if target.Variable {
-				f.Addresses = append(f.Addresses, AnyAddress)
-			} else {
-				f.Addresses = append(f.Addresses, target.Address)
-			}
+	settings := Forwardings{Addresses: s.Settings.Forwarding.To, Vacation: s.Settings.Vacation.IsPending()}
+	all := Forwardings{}.With(settings)
+	for _, f := range s.ForwardingsByScript() {
+		all = all.With(f)
+	}
+	return all
+}
+
+// ForwardingsByScript returns those of the active script and of each script that it includes, whether or not a mail
+// reaches their commands. It leaves out the scripts that have none.
+func (s Scripts) ForwardingsByScript() map[string]Forwardings {
+	byScript := make(map[string]Forwardings)
+	for _, c := range s.compileActive() {
+		if c.err == nil && c.script.Describe().Sends() {
+			byScript[c.name] = forwardingsOf(c.script.Describe())
 		}
 	}
-	slices.Sort(f.Addresses)
-	f.Addresses = slices.Compact(f.Addresses)
-	return f
+	return byScript
+}
+
+func forwardingsOf(description sieve.Description) Forwardings {
+	f := Forwardings{Vacation: description.Vacation}
+	for _, target := range slices.Concat(description.Redirects, description.Notifications) {
+		if target.Variable {
+			f.Addresses = append(f.Addresses, AnyAddress)
+		} else {
+			f.Addresses = append(f.Addresses, target.Address)
+		}
+	}
+	return Forwardings{}.With(f) // sorted
 }
 
 // Mailboxes returns the destinations of fileinto in the active script and the scripts that it includes,

@@ -6,16 +6,18 @@ import (
 
 	"github.com/starling-mail/starling/internal/base/lru"
 	"github.com/starling-mail/starling/internal/mailstore"
+	"github.com/starling-mail/starling/internal/sieve"
 	"github.com/starling-mail/starling/mailbox"
 )
 
 // cacheSize is the memory for compiled scripts, in bytes.
 const cacheSize = 32 << 20
 
-// A program is an active script with the scripts that it includes. It never changes.
+// A program is an active script with the scripts that it includes, and the settings. It never changes.
 type program struct {
-	active  string // "" if no script is active
-	scripts map[string]compiled
+	active   string // "" if no script is active
+	scripts  map[string]compiled
+	settings *compiled // nil if there are none
 }
 
 func newProgram(s Scripts) program {
@@ -23,6 +25,11 @@ func newProgram(s Scripts) program {
 	for _, c := range s.compileActive() {
 		p.active = s.Active
 		p.scripts[c.name] = c
+	}
+	text := s.Settings.Script()
+	if text != "" {
+		script, err := sieve.Compile(text)
+		p.settings = &compiled{name: "settings", script: script, err: err}
 	}
 	return p
 }
@@ -35,6 +42,9 @@ func (p program) memory() int64 {
 		if c.script != nil {
 			size += c.script.Memory()
 		}
+	}
+	if p.settings != nil && p.settings.script != nil {
+		size += p.settings.script.Memory()
 	}
 	return int64(size)
 }

@@ -8,7 +8,7 @@ import (
 )
 
 // A Change is an argument of Editor.Apply: PutScript, SetActive, DeleteScript, RenameScript, Import,
-// MarkExported or Adopt.
+// MarkExported, Adopt, SetVacation, SetForwarding or *StopSending.
 type Change interface {
 	// apply changes s, or returns an *Error.
 	apply(s *Scripts, canSend bool) error
@@ -26,11 +26,14 @@ func (c PutScript) apply(s *Scripts, canSend bool) error {
 	if err != nil {
 		return err
 	}
-	err = CheckScript(c.Text, canSend)
+	err = checkNewScript(c.Text, canSend)
 	if err != nil {
 		return err
 	}
 	s.Texts[c.Name] = c.Text
+	if c.Name == s.Active { // as in Pigeonhole, its includes must exist
+		return s.CheckActive(canSend)
+	}
 	return nil
 }
 
@@ -47,7 +50,7 @@ func (c SetActive) apply(s *Scripts, canSend bool) error {
 	if !s.has(c.Name) {
 		return noScript(c.Name)
 	}
-	return CheckScript(s.Texts[c.Name], canSend) // an import also stores faulty scripts
+	return s.CheckActive(canSend) // an import also stores faulty scripts
 }
 
 // DeleteScript deletes a script that is not active (RFC 5804 §2.10).
@@ -134,7 +137,7 @@ func (c Import) apply(s *Scripts, canSend bool) error {
 	if hasOthers && !c.Replace {
 		return refuse(AlreadyExists, "the user has other scripts in the store")
 	}
-	*s = Scripts{Texts: maps.Clone(c.Texts), Active: c.Active, Imported: c.Digest}
+	*s = Scripts{Texts: maps.Clone(c.Texts), Active: c.Active, Imported: c.Digest, Settings: s.Settings}
 	return nil
 }
 

@@ -1,6 +1,7 @@
 package filters
 
 import (
+	"fmt"
 	"strings"
 	"unicode"
 	"unicode/utf8"
@@ -31,9 +32,8 @@ func CheckName(name string) error {
 	return nil
 }
 
-// CheckScript returns an *Error unless PutScript would accept this text, given enough space (RFC 5804
-// §2.12). canSend means that sieve.smtp is set.
-func CheckScript(text string, canSend bool) error {
+// checkNewScript returns an *Error unless a user may save this text. canSend means that sieve.smtp is set.
+func checkNewScript(text string, canSend bool) error {
 	err := checkSize(int64(len(text)))
 	if err != nil {
 		return err
@@ -42,10 +42,33 @@ func CheckScript(text string, canSend bool) error {
 	if err != nil {
 		return refuse(InvalidScript, "%v", err)
 	}
+	if fault := encodingFault(script); fault != "" {
+		return refuse(InvalidScript, "%s", fault)
+	}
 	if !canSend && script.Describe().Sends() {
 		return errCannotSend
 	}
 	return nil
+}
+
+// encodingFault names the first string of a script that is not in UTF-8, or returns "".
+func encodingFault(script *sieve.Script) string {
+	line := script.Describe().LineNotUTF8
+	if line == 0 {
+		return ""
+	}
+	return fmt.Sprintf("line %d: a string is not in UTF-8, so it matches nothing, and is garbled in replies; save the script as UTF-8", line)
+}
+
+// Warnings returns the faults that let the active script and those that it includes run all the same.
+func (s Scripts) Warnings() []string {
+	var warnings []string
+	for _, c := range s.compileActive() {
+		if c.err == nil && encodingFault(c.script) != "" {
+			warnings = append(warnings, fmt.Sprintf("script %q: %s", c.name, encodingFault(c.script)))
+		}
+	}
+	return warnings
 }
 
 func checkSize(size int64) error {
@@ -64,6 +87,16 @@ func (s Scripts) CheckActive(canSend bool) error {
 		}
 		if !canSend && c.script.Describe().Sends() {
 			return refuse(InvalidScript, "script %q: %v", c.name, errCannotSend)
+		}
+		for _, include := range c.script.Describe().Includes {
+			switch {
+			case include.Optional:
+			case include.Global:
+				const format = "script %q: it includes the global script %q, and this server has none: copy its rules into the script"
+				return refuse(InvalidScript, format, c.name, include.Name)
+			case !s.has(include.Name):
+				return refuse(InvalidScript, "script %q: the included script %q does not exist", c.name, include.Name)
+			}
 		}
 	}
 	return nil

@@ -15,6 +15,7 @@ import (
 // An EditorStore has the methods of mailstore.Store that an Editor needs.
 type EditorStore interface {
 	Reader
+	EntryStore
 	ChangeAnnotations(ctx context.Context, account mailbox.AccountID, change mailstore.AnnotationChange) error
 	List(ctx context.Context, account mailbox.AccountID) ([]mailstore.Info, error)
 }
@@ -22,8 +23,9 @@ type EditorStore interface {
 // An Editor changes scripts. Any number of goroutines and nodes may edit the same account.
 type Editor struct {
 	Store          EditorStore
-	CanSend        bool // sieve.smtp is set
-	AnnotationSize int  // the store's limit, in bytes
+	CanSend        bool   // sieve.smtp is set
+	AnnotationSize int    // the store's limit, in bytes
+	Slots          *Slots // for compiling; nil: no limit
 	Log            zerolog.Logger
 }
 
@@ -64,7 +66,7 @@ func (e *Editor) tryChange(ctx context.Context, owner Owner, author Author, chan
 		return false, err
 	}
 	after := before.clone()
-	err = change.apply(&after, e.CanSend)
+	err = e.compiling(ctx, func() error { return change.apply(&after, e.CanSend) })
 	if err != nil || after.equal(before) {
 		return false, err
 	}
@@ -79,12 +81,34 @@ func (e *Editor) tryChange(ctx context.Context, owner Owner, author Author, chan
 		return false, errNoSpace
 	}
 	if err == nil || mailbox.KindOf(err) == mailbox.Unknown { // a forwarding may be in place
-		e.logChange(owner, author, change, after, err)
+		e.logChange(ctx, owner, author, change, after, err)
+	}
+	if err == nil && before.digest() != after.digest() {
+		err := forgetFailure(ctx, e.Store, owner.Account)
+		if err != nil { // the change itself has succeeded
+			e.Log.Warn().Err(err).Str("user", owner.Name).Msg("an old failure of a filter stays in the status")
+		}
 	}
 	return err == nil, err
 }
 
-func (e *Editor) logChange(owner Owner, author Author, change Change, after Scripts, doubt error) {
+// compiling calls f, which compiles scripts, in one of the Slots.
+func (e *Editor) compiling(ctx context.Context, f func() error) error {
+	slot := slot{slots: e.Slots}
+	err := slot.take(ctx, nil)
+	if err != nil {
+		return err
+	}
+	defer slot.release()
+	return f()
+}
+
+// Check returns an *Error unless PutScript would accept this text, given enough space (RFC 5804 §2.12).
+func (e *Editor) Check(ctx context.Context, text string) error {
+	return e.compiling(ctx, func() error { return checkNewScript(text, e.CanSend) })
+}
+
+func (e *Editor) logChange(ctx context.Context, owner Owner, author Author, change Change, after Scripts, doubt error) {
 	kind, script := change.describe()
 	line := e.Log.Info().Err(doubt).Str("user", owner.Name).Str("via", author.Via)
 	if author.Agent != "" {
@@ -96,7 +120,11 @@ func (e *Editor) logChange(owner Owner, author Author, change Change, after Scri
 	if author.Remote != "" {
 		line = line.Str("remote", author.Remote)
 	}
-	forwardings := after.Forwardings()
+	var forwardings Forwardings
+	_ = e.compiling(context.WithoutCancel(ctx), func() error { // the log must have each forwarding
+		forwardings = after.Forwardings()
+		return nil
+	})
 	line.Str("change", kind).Str("script", script).Str("active", after.Active).
 		Strs("redirects", forwardings.Addresses).Bool("vacation", forwardings.Vacation).Msg("sieve scripts changed")
 }

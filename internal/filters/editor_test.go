@@ -113,14 +113,14 @@ func TestChanges(t *testing.T) {
 		{change: DeleteScript{"A"}, after: with(func(s *Scripts) { delete(s.Texts, "A") })},
 		{change: DeleteScript{"a"}, refusal: IsActive},
 		{change: DeleteScript{""}, refusal: NonExistent},
-		{change: RenameScript{"a", "b"}, after: Scripts{texts{"b": "keep;", "A": "discard;", "bad": "if {"}, "b", "1"}},
+		{change: RenameScript{"a", "b"}, after: Scripts{Texts: texts{"b": "keep;", "A": "discard;", "bad": "if {"}, Active: "b", Imported: "1"}},
 		{change: RenameScript{"a", "A"}, refusal: AlreadyExists},
 		{change: RenameScript{"b", "c"}, refusal: NonExistent},
 		{change: RenameScript{"a", ""}, refusal: InvalidName},
 		{change: Import{Texts: texts{"b": "keep;"}, Digest: "1", Replace: true}},
 		{change: Import{Texts: texts{"b": "keep;"}, Digest: "2"}, refusal: AlreadyExists},
 		{change: Import{Texts: before.Texts, Active: "a", Digest: "2"}, after: with(func(s *Scripts) { s.Imported = "2" })},
-		{change: Import{Texts: texts{"b": "keep;"}, Active: "b", Digest: "2", Replace: true}, after: Scripts{texts{"b": "keep;"}, "b", "2"}},
+		{change: Import{Texts: texts{"b": "keep;"}, Active: "b", Digest: "2", Replace: true}, after: Scripts{Texts: texts{"b": "keep;"}, Active: "b", Imported: "2"}},
 		{change: Import{Texts: texts{"b": "if {"}, Active: "b", Digest: "2", Replace: true}, refusal: InvalidScript},
 		{change: Import{Texts: texts{"b": `require "include"; include "c";`, "c": "if {"}, Active: "b", Digest: "2"}, refusal: InvalidScript},
 		{change: Import{Active: "b", Digest: "2"}, refusal: NonExistent},
@@ -276,5 +276,40 @@ func TestForwardings(t *testing.T) {
 		if got := (Scripts{Texts: c.scripts}).Forwardings(); !got.IsZero() {
 			t.Errorf("%q without an active script: %+v", c.scripts, got)
 		}
+	}
+}
+
+func TestIncludesMustExist(t *testing.T) {
+	for include, refusal := range map[string]string{
+		`include "other";`:                  "",
+		`include :optional "gone";`:         "",
+		`include :optional :global "gone";`: "",
+		`include "gone";`:                   `"gone" does not exist`,
+		`include :global "other";`:          "global script",
+		`include "indirect";`:               `"gone" does not exist`,
+	} {
+		text := required + include
+		others := texts{"other": "keep;", "indirect": required + `include "gone";`, "main": "keep;", "new": text}
+		for _, c := range []Change{SetActive{"new"}, PutScript{"main", text}, Import{Texts: others, Active: "new", Digest: "2", Replace: true}} {
+			f := newFixture(t)
+			f.apply(Import{Texts: others, Active: "main", Digest: "1"})
+			err := f.try(c)
+			if (err == nil) != (refusal == "") || err != nil && !strings.Contains(err.Error(), refusal) {
+				t.Errorf("%T of %s: %v", c, include, err)
+			}
+		}
+	}
+}
+
+func TestLatin1(t *testing.T) {
+	const script = "# M\xfcller\nif header :is \"subject\" \"Gr\xfc\xdfe\" { discard; }"
+	f := newFixture(t)
+	f.apply(PutScript{"comment", "# M\xfcller\nkeep;"})
+	if err := f.try(PutScript{"main", script}); reasonOf(err) != InvalidScript || !strings.Contains(err.Error(), "line 2") {
+		t.Errorf("got %v", err)
+	}
+	f.apply(Import{Texts: texts{"main": script}, Active: "main", Digest: "1", Replace: true})
+	if got := f.run(NewRunner(f.store)); got != "[]" || len(f.scripts().Warnings()) != 1 {
+		t.Errorf("the imported script gives %q, and the warnings %q", got, f.scripts().Warnings())
 	}
 }

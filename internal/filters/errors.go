@@ -19,6 +19,7 @@ const (
 	NonExistent          // NONEXISTENT
 	AlreadyExists        // ALREADYEXISTS; for an Import, the user has other scripts
 	IsActive             // ACTIVE
+	InvalidSetting
 )
 
 // An Error is the refusal of a change. Any other error of an Editor is the store's.

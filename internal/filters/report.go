@@ -14,7 +14,8 @@ type Report struct {
 
 // An Action is one step of a delivery.
 type Action struct {
-	// Kind is "store", "redirect", "notify", "vacation", "reject" or "discard".
+	// Kind is "store", "redirect", "notify", "vacation", "reject" or "discard". The kind "sending" is always
+	// skipped, and says why actions of the scripts are missing.
 	Kind string `json:"kind"`
 	// Target is the mailbox, the address, or the text of a rejection.
 	Target string   `json:"target,omitempty"`
@@ -22,6 +23,8 @@ type Action struct {
 	// Skipped means that the script asks for the action, but it would not happen.
 	Skipped bool   `json:"skipped,omitempty"`
 	Note    string `json:"note,omitempty"` // why it is skipped, or differs from the script
+	// Rule names the script and line that ask for the action. It is empty for the implicit keep.
+	Rule string `json:"rule,omitempty"`
 }
 
 // String returns a line such as `store Bills (\Seen)`. It may contain text from the mail.
@@ -35,6 +38,9 @@ func (a Action) String() string {
 	}
 	if a.Note != "" {
 		line += ": " + a.Note
+	}
+	if a.Rule != "" {
+		line += " [" + a.Rule + "]"
 	}
 	return line
 }

@@ -18,6 +18,9 @@ import (
 
 const required = `require ["fileinto", "copy", "imap4flags", "reject", "include", "duplicate", "vacation", "enotify"];`
 
+// failing compiles, and fails for each mail.
+const failing = `fileinto "A"; reject "no";`
+
 func (f *fixture) activate(text string) {
 	f.Helper()
 	f.apply(PutScript{"main", required + text}, SetActive{"main"})
@@ -31,8 +34,15 @@ func (f *fixture) siteRules(text string, canSend bool) SiteRules {
 
 func (f *fixture) tryRun(r *Runner, to mailstore.Recipient) (Plan, error) {
 	const text = "Message-ID: <1@example.net>\r\n\r\n"
-	return r.Run(f.Context(), to, sieve.Mail{Header: []byte(text), Text: strings.NewReader(text), Size: int64(len(text))}, nil)
+	m := sieve.Mail{Header: []byte(text), Text: strings.NewReader(text), Size: int64(len(text)), Now: time.Now()}
+	return r.Run(f.Context(), nil, to, m, specialUses{"Unwanted": `\Junk`})
 }
+
+// specialUses are Mailboxes, with the use of each.
+type specialUses map[string]string
+
+func (u specialUses) MailboxExists(name string) (bool, error)      { return u[name] != "", nil }
+func (u specialUses) HasSpecialUse(name, use string) (bool, error) { return u[name] == use, nil }
 
 // run returns a summary of the actions for a mail.
 func (f *fixture) run(r *Runner) string {
@@ -43,7 +53,7 @@ func (f *fixture) run(r *Runner) string {
 	for _, c := range plan.Copies {
 		words = append(words, fmt.Sprint(c.Mailbox, c.Flags))
 	}
-	words = append(words, plan.Redirects...)
+	words = append(words, sieve.Addresses(plan.Redirects)...)
 	if plan.Rejection != nil {
 		words = append(words, "reject")
 	}
@@ -71,17 +81,17 @@ func TestSiteRulesRunFirst(t *testing.T) {
 		{`addflag "site";`, `fileinto :flags "own" "A";`, "A[own site]"},
 		{`fileinto :copy "Archive";`, `discard;`, "Archive[]"},
 		{`fileinto :copy "Archive"; redirect :copy "a@example.com";`, `reject "no";`, "reject"},
-		{`redirect :copy "ANN@example.com"; redirect :copy "a@example.com";`, forward, "ann@example.com a@example.com"},
-		{`fileinto :copy "Archive";`, `fileinto "A"; include "missing";`, "[] Archive[] fault"},
+		{`redirect :copy "ann@EXAMPLE.com"; redirect :copy "a@example.com";`, forward, "ann@example.com a@example.com"},
+		{`fileinto :copy "Archive";`, failing, "[] Archive[] fault"},
 		{`vacation "closed"; notify "mailto:a@example.com";`, `notify "mailto:b@example.com";`, "[] vacation notify notify"},
-		{`keep; reject "no";`, `reject "no";`, "reject fault"},
+		{`keep; reject "no";`, `reject "no";`, "[] fault"},
 		{`keep; reject "no";`, `fileinto "A";`, "A[] fault"},
 		{`if {`, `fileinto "A";`, "A[] fault"},
 	} {
 		f := newFixture(t)
 		f.activate(c.own)
 		r := NewRunner(f.store)
-		r.SetSiteRules(f.siteRules(required+c.site, true))
+		r.SetSite(Site{Before: f.siteRules(required+c.site, true)})
 		if got := f.run(r); got != c.want {
 			t.Errorf("%+v: got %q", c, got)
 		}
@@ -102,7 +112,7 @@ func TestReliesOnRedirects(t *testing.T) {
 		f := newFixture(t)
 		f.activate(c.own)
 		r := NewRunner(f.store)
-		r.SetSiteRules(f.siteRules(required+c.site, true))
+		r.SetSite(Site{Before: f.siteRules(required+c.site, true)})
 		plan, err := f.tryRun(r, f.recipient())
 		if err != nil || plan.ReliesOnRedirects() != c.want {
 			t.Errorf("%+v: %v, plan %+v", c, err, plan)
@@ -117,12 +127,12 @@ func TestApplies(t *testing.T) {
 		t.Error("filters apply without any script")
 	}
 	for _, site := range []string{`discard;`, `if {`} {
-		r.SetSiteRules(f.siteRules(site, true))
+		r.SetSite(Site{Before: f.siteRules(site, true)})
 		if !r.Applies(f.recipient()) {
 			t.Errorf("the site's rule %q does not apply", site)
 		}
 	}
-	r.SetSiteRules(SiteRules{})
+	r.SetSite(Site{})
 	f.activate(`discard;`)
 	if !r.Applies(f.recipient()) {
 		t.Error("the user's script does not apply")
@@ -133,7 +143,7 @@ func TestSiteRemembersDuplicatesBesideUsersScript(t *testing.T) {
 	f := newFixture(t)
 	f.activate(`fileinto "A";`)
 	r := NewRunner(f.store)
-	r.SetSiteRules(f.siteRules(required+`if duplicate { discard; }`, true))
+	r.SetSite(Site{Before: f.siteRules(required+`if duplicate { discard; }`, true)})
 	for _, want := range []string{"A[]", ""} {
 		if got := f.run(r); got != want {
 			t.Errorf("got %q, want %q", got, want)
@@ -163,7 +173,7 @@ func TestReadSiteRules(t *testing.T) {
 func TestSiteAndUserHaveTheirOwnDuplicates(t *testing.T) {
 	f := newFixture(t)
 	r := NewRunner(f.store)
-	r.SetSiteRules(f.siteRules(required+`if duplicate { addflag "again"; }`, true))
+	r.SetSite(Site{Before: f.siteRules(required+`if duplicate { addflag "again"; }`, true)})
 	f.run(r)
 	f.activate(`if duplicate { fileinto "Again"; }`)
 	for _, want := range []string{"[again]", "Again[again]"} {

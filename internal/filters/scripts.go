@@ -13,10 +13,11 @@ import (
 	"github.com/starling-mail/starling/mailbox"
 )
 
-// The names of the annotations, besides mailstore.FilterAnnotation.
+// The names of the annotations, besides those with the digests.
 const (
 	activeName   = mailbox.SievePrefix + "active"
 	importedName = mailbox.SievePrefix + "imported"
+	settingsName = mailbox.SievePrefix + "settings"
 	scriptPrefix = mailbox.SievePrefix + "script/" // and the name in hex, because annotations have no case
 )
 
@@ -25,12 +26,13 @@ type Reader interface {
 	Annotations(ctx context.Context, account mailbox.AccountID) ([]mailbox.Annotation, error)
 }
 
-// Scripts are the scripts of one account.
+// Scripts are the scripts and the settings of one account.
 type Scripts struct {
 	Texts  map[string]string // by name
 	Active string            // the name of the script that filters mail; "" if there is none
 	// Imported is the Digest of the last Import, or the mark of a later export; "" if there was neither.
 	Imported string
+	Settings Settings
 }
 
 // Read returns the scripts of an account.
@@ -51,7 +53,8 @@ func (s Scripts) has(name string) bool {
 }
 
 func (s Scripts) equal(other Scripts) bool {
-	return s.Active == other.Active && s.Imported == other.Imported && maps.Equal(s.Texts, other.Texts)
+	return s.Active == other.Active && s.Imported == other.Imported && maps.Equal(s.Texts, other.Texts) &&
+		s.Settings.encode() == other.Settings.encode()
 }
 
 func (s Scripts) clone() Scripts {
@@ -59,8 +62,11 @@ func (s Scripts) clone() Scripts {
 	return s
 }
 
-// digest covers all scripts, because the active one may include any of them.
-func (s Scripts) digest() (digest mailstore.FilterDigest) {
+// digest returns the value of mailstore.Recipient.Filter.
+func (s Scripts) digest() mailstore.FilterDigest { return s.scriptsDigest().With(s.Settings.digest()) }
+
+// scriptsDigest covers all scripts, because the active one may include any of them.
+func (s Scripts) scriptsDigest() (digest mailstore.FilterDigest) {
 	if s.Active == "" {
 		return digest
 	}
@@ -85,6 +91,8 @@ func parseScripts(annotations []mailbox.Annotation) Scripts {
 			}
 		case a.Name == activeName:
 			s.Active = string(a.Value)
+		case a.Name == settingsName:
+			s.Settings = parseSettings(a.Value)
 		case a.Name == importedName:
 			s.Imported = string(a.Value)
 		}
@@ -99,9 +107,14 @@ func (s Scripts) annotations() map[string]string {
 		values[scriptPrefix+hex.EncodeToString([]byte(name))] = text
 	}
 	if s.Active != "" {
-		digest := s.digest()
+		digest := s.scriptsDigest()
 		values[mailstore.FilterAnnotation] = string(digest[:])
 		values[activeName] = s.Active
+	}
+	if !s.Settings.IsZero() {
+		digest := s.Settings.digest()
+		values[mailstore.SettingsAnnotation] = string(digest[:])
+		values[settingsName] = s.Settings.encode()
 	}
 	if s.Imported != "" {
 		values[importedName] = s.Imported

@@ -8,11 +8,24 @@ import (
 	"github.com/starling-mail/starling/internal/sieve"
 )
 
-// SiteRules are the script of sieve.before, which runs before those of the users. The zero value has no rules.
+// A Site has the rules that run around the script of each user.
+type Site struct{ Before, After SiteRules }
+
+// SiteRules are the script of sieve.before or sieve.after. The zero value has no rules.
 type SiteRules struct {
 	script *sieve.Script
-	// Err is the reason why the file has no usable rules. Deliveries then log it, and go on without them.
+	// Err is the reason why the file has no usable rules. Deliveries then log it, and only store mail.
 	Err error
+}
+
+func (r SiteRules) exist() bool { return r.script != nil || r.Err != nil }
+
+// Warning returns a fault that lets the rules run all the same, or "".
+func (r SiteRules) Warning() string {
+	if r.script == nil {
+		return ""
+	}
+	return encodingFault(r.script)
 }
 
 // ReadSiteRules reads a file, if its name is not empty. canSend means that sieve.smtp is set.

@@ -6,6 +6,7 @@ import (
 	"context"
 	"fmt"
 	"io"
+	"slices"
 	"strings"
 	"time"
 
@@ -19,21 +20,29 @@ import (
 	"github.com/starling-mail/starling/mailbox"
 )
 
-// Filters are the options for Sieve. Only Shared may be missing.
+// Filters are the options for Sieve. Only the functions may be missing.
 type Filters struct {
 	Runner     *filters.Runner
 	MTA        *mta.Client
-	Store      MailboxCreator
+	Store      FilterStore
 	Separators string // between the user and the detail of an address
 	// Shared finds another owner's mailbox by the name that a user sees. The error is of kind NonExistent
 	// if there is none. Nil: users cannot share mailboxes.
 	Shared func(ctx context.Context, user, name string) (SharedMailbox, error)
+	// SourceAccount returns the name of the account to which login sources lead a name. The error is of kind
+	// NonExistent if they have no such user. Nil: there are no sources.
+	SourceAccount func(ctx context.Context, name string) (string, error)
+	// QuotaPolicy returns that of the store. Nil: the store keeps no deleted mail, so a discard is final.
+	QuotaPolicy func() mailbox.QuotaPolicy
 }
 
-// A MailboxCreator has the methods of mailstore.Store that "fileinto :create" needs.
-type MailboxCreator interface {
+// A FilterStore has the methods of mailstore.Store that "fileinto :create" and "discard" need.
+type FilterStore interface {
+	mailstore.DeletedMail
 	Create(ctx context.Context, account mailbox.AccountID, name string, use []imap.MailboxAttr) (mailstore.Info, error)
 	Subscribe(ctx context.Context, account mailbox.AccountID, name string, on bool) error
+	Expunge(ctx context.Context, box mailbox.ID, uids imap.UIDSet) (*mailbox.Change, error)
+	AllQuotas(ctx context.Context, account mailbox.AccountID) (own mailbox.Quota, shared []mailbox.SharedQuota, err error)
 }
 
 // A SharedMailbox is a mailbox of another owner.
@@ -43,8 +52,11 @@ type SharedMailbox struct {
 	Rights mailbox.Rights // of the user, as the store has them now
 }
 
-// maxHeader is the part of a header that filters see. It is generous, because spam filters add their fields last.
-const maxHeader = 1 << 20
+// The limits of a header that filters can read whole. They are generous, because spam filters add their fields last.
+const (
+	maxHeader      = 1 << 20 // bytes
+	maxHeaderLines = 100_000
+)
 
 // A delivery is a mail on its way to one local recipient.
 type delivery struct {
@@ -64,6 +76,21 @@ func (d *delivery) log(level zerolog.Level) *zerolog.Event {
 		Str("from", d.mail.trace.from).Str("message_id", d.mail.sentAs.messageID).Str("queue_id", d.mail.sentAs.queueID)
 }
 
+// rule adds the commands that have asked for an action to a line of the log.
+func rule(origins ...sieve.Origin) func(*zerolog.Event) {
+	return func(line *zerolog.Event) {
+		var texts []string
+		for _, o := range origins {
+			if o != (sieve.Origin{}) && !slices.Contains(texts, o.String()) {
+				texts = append(texts, o.String())
+			}
+		}
+		if len(texts) > 0 {
+			line.Str("rule", strings.Join(texts, "; "))
+		}
+	}
+}
+
 func (d *delivery) isFiltered() bool {
 	return d.srv.o.Filters != nil && !d.mail.unfiltered && d.srv.o.Filters.Runner.Applies(d.to.Recipient)
 }
@@ -79,6 +106,13 @@ func (d *delivery) run(ctx context.Context) error {
 	}
 	for _, fault := range plan.Faults {
 		d.log(zerolog.InfoLevel).Err(fault).Msg("filter failed")
+		err := d.srv.o.Filters.Runner.RecordFault(ctx, d.to.Recipient, fault)
+		if err != nil {
+			d.log(zerolog.WarnLevel).Err(err).Msg("the failure of a filter is not recorded")
+		}
+	}
+	if plan.Withheld != "" {
+		d.log(zerolog.InfoLevel).Str("reason", plan.Withheld).Msg("a filter's actions are left out")
 	}
 	return d.carryOut(ctx, plan)
 }
@@ -90,7 +124,10 @@ func (d *delivery) plan(ctx context.Context) (filters.Plan, error) {
 	if err != nil {
 		return filters.Plan{}, storeFailure(err)
 	}
-	plan, err := o.Runner.Run(ctx, d.to.Recipient, sieve.Mail{
+	if m.isHeaderTooLong { // the mark of spam may be in the rest
+		return filters.Plan{Copies: keepOnly(), Withheld: "the header is too long for filters"}, nil
+	}
+	plan, err := o.Runner.Run(ctx, m.stop.Done(), d.to.Recipient, sieve.Mail{
 		Header:    append([]byte(d.ownHeader), m.header...),
 		Text:      m.spool,
 		Size:      m.spool.Size(),
@@ -126,7 +163,7 @@ func keptInstead(plan filters.Plan) filters.Plan {
 	return plan
 }
 
-// readHeader sets m.header.
+// readHeader sets m.header and m.isHeaderTooLong.
 func (m *mail) readHeader() error {
 	if m.header != nil {
 		return nil
@@ -141,10 +178,12 @@ func (m *mail) readHeader() error {
 		}
 		size = headerSize(start)
 	}
+	isCut := size < 0 && m.spool.Size() > int64(len(start))
 	if size < 0 {
 		size = len(start)
 	}
 	m.header = start[:size:size]
+	m.isHeaderTooLong = isCut || bytes.Count(m.header, []byte("\n")) > maxHeaderLines
 	return nil
 }
 
@@ -164,7 +203,7 @@ func headerSize(start []byte) int {
 // is stored, sent or recorded (docs/internals/design/sieve.md).
 func (d *delivery) carryOut(ctx context.Context, actions filters.Plan) error {
 	if actions.Rejection != nil {
-		d.log(zerolog.InfoLevel).Msg("mail rejected by a filter")
+		d.log(zerolog.InfoLevel).Func(rule(actions.Dropped)).Msg("mail rejected by a filter")
 		return rejection(*actions.Rejection)
 	}
 	sends := len(actions.Redirects) > 0 || len(actions.Notifications) > 0 || actions.Vacation != nil
@@ -180,11 +219,12 @@ func (d *delivery) carryOut(ctx context.Context, actions filters.Plan) error {
 		err = d.redirect(ctx, actions)
 	case len(actions.Copies) > 0:
 		err = d.store(ctx, actions.Copies)
-	default:
-		d.log(zerolog.InfoLevel).Msg("mail discarded by a filter")
 	}
 	if err != nil {
 		return err
+	}
+	if actions.Discards() {
+		d.discard(ctx, actions.Dropped)
 	}
 
 	for _, seen := range actions.Seen {

@@ -32,7 +32,9 @@ func TestDestinations(t *testing.T) {
 		{"ann", `fileinto :flags "\\Seen far-too-long" "A";`, "INBOX"},
 		{"ann", `fileinto :flags "far-too-long" "A"; keep;`, "INBOX"},
 		{"ann", `fileinto "B"; fileinto :flags "far-too-long" "A";`, "B INBOX"},
-		{"ann", `fileinto "A"; include "missing";`, "INBOX"},
+		{"ann", `fileinto "A"; reject "no";`, "INBOX"},
+		{"ann", `fileinto "INBOX.A"; fileinto :create "B.go"; fileinto "INBOX.B.go";`, "A B/go"},
+		{"ann", `fileinto :create "example.com";`, "example.com"},
 		{"ann", `discard;`, ""},
 		{"ann", `fileinto ` + sales + `; keep;`, "INBOX Sales"},
 		{"ann", `fileinto :create "Other Users/team/New"; fileinto :create "Shared";`, "INBOX"},
@@ -160,6 +162,16 @@ func TestFiltersSeeTheEndOfALongHeader(t *testing.T) {
 	s.want("no body", s.outcome(s.node(), padding+"X-Spam: Yes\r\n"), "250|INBOX Spam Spam|")
 }
 
+// The mark of spam may be in the part that filters cannot read.
+func TestTooLongHeaderIsOnlyStored(t *testing.T) {
+	for _, padding := range []string{strings.Repeat("a:\r\n", maxHeaderLines), strings.Repeat("X: "+strings.Repeat("x", 900)+"\r\n", maxHeader/900)} {
+		s := newFilterSite(t)
+		s.script(`redirect "ann@example.com"; vacation "away"; discard;`)
+		s.want(len(padding), s.outcome(s.node(), letter(padding)), "250|INBOX|")
+		s.wantLog("the header is too long")
+	}
+}
+
 func TestNoticeIsNotFiltered(t *testing.T) {
 	s := newFilterSite(t)
 	s.script(`redirect "ann@example.com"; notify "mailto:phone@example.com";`)
@@ -187,6 +199,11 @@ func TestSimulate(t *testing.T) {
 			s.must(err)
 			var lines []string
 			for _, action := range report.Actions {
+				isKeep := action.Kind == "store" && action.Target == "INBOX"
+				if !isKeep && !strings.HasPrefix(action.Rule, `script "main", line `) {
+					t.Errorf("%+v does not name its rule", action)
+				}
+				action.Rule = ""
 				lines = append(lines, action.String())
 			}
 			s.want(c.script, strings.Join(lines, "; "), c.want)

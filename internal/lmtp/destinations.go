@@ -8,6 +8,7 @@ import (
 
 	"github.com/emersion/go-imap/v2"
 
+	"github.com/starling-mail/starling/internal/filters"
 	"github.com/starling-mail/starling/internal/mailstore"
 	"github.com/starling-mail/starling/internal/mailstore/sharing"
 	"github.com/starling-mail/starling/internal/sieve"
@@ -25,6 +26,7 @@ type destination struct {
 	isShared bool
 	// replaced says why the mailbox that a script has named is not used, or is empty.
 	replaced string
+	origin   sieve.Origin
 }
 
 // An unusable is the reason why a script cannot file into a mailbox.
@@ -47,6 +49,7 @@ func (d *delivery) destinations(ctx context.Context, copies []sieve.Copy) ([]des
 		if err != nil {
 			return nil, err
 		}
+		found.origin = c.Origin
 		if found.isShared {
 			shared = addDestination(shared, found)
 		} else {
@@ -88,13 +91,20 @@ func (d *delivery) destination(ctx context.Context, c sieve.Copy) (destination, 
 	}
 	name := mailbox.CanonicalName(c.Mailbox)
 	found.box, err = d.ownMailbox(ctx, name) // as in IMAP, it hides a shared one with its name
-	switch {
-	case err != errNoMailbox:
+	if err != errNoMailbox {
 		return found, err
-	case d.isSharedName(name):
+	}
+	if d.isSharedName(name) {
 		return d.sharedDestination(ctx, name, c.Written, found.flags)
-	case c.Create:
-		found.box, err = d.create(ctx, name, c.Use)
+	}
+	for _, spelling := range filters.Spellings(c.Mailbox)[1:] {
+		found.box, err = d.ownMailbox(ctx, spelling)
+		if err != errNoMailbox {
+			return found, err
+		}
+	}
+	if c.Create {
+		found.box, err = d.create(ctx, c.Mailbox, c.Use)
 	}
 	return found, err
 }
@@ -165,7 +175,7 @@ func (d *delivery) sharedDestination(ctx context.Context, name, written string, 
 }
 
 // create makes and subscribes a mailbox (RFC 5490 §3.2). use may be empty.
-func (d *delivery) create(ctx context.Context, name, use string) (mailstore.Info, error) {
+func (d *delivery) create(ctx context.Context, written, use string) (mailstore.Info, error) {
 	store, account := d.srv.o.Filters.Store, d.to.User.Account
 	all, err := d.srv.o.Store.List(ctx, account)
 	if err != nil {
@@ -175,6 +185,11 @@ func (d *delivery) create(ctx context.Context, name, use string) (mailstore.Info
 	if len(existing) >= createLimit {
 		return mailstore.Info{}, unusable(fmt.Sprintf("filters create no mailbox in an account that has %d", createLimit))
 	}
+	names := make([]string, len(all))
+	for i, box := range all {
+		names[i] = box.Name
+	}
+	name := filters.NameToCreate(written, names)
 	if d.mail.simulated {
 		return mailstore.Info{Name: name}, nil
 	}

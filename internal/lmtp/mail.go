@@ -24,11 +24,12 @@ type mail struct {
 	simulated  bool // nothing may change
 
 	// These are set when a filter first needs them.
-	header         []byte
-	digest         string          // see redirectKey
-	mtaStop        context.Context // see mtaContext
-	releaseMTAStop func()
-	mtaTime        mta.Budget
+	header          []byte
+	isHeaderTooLong bool
+	digest          string          // see redirectKey
+	mtaStop         context.Context // see mtaContext
+	releaseMTAStop  func()
+	mtaTime         mta.Budget
 
 	// beforeDot is called before another server gets the end of the message. Its error aborts the mail. May be nil.
 	beforeDot func() error

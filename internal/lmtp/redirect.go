@@ -44,7 +44,7 @@ const errRedirectedBefore loop = "the user has redirected this mail already"
 // redirect carries out the redirects and copies of a plan. If an address does not get the mail, it is kept
 // or deferred.
 func (d *delivery) redirect(ctx context.Context, plan filters.Plan) error {
-	m, addresses := d.mail, plan.Redirects
+	m, addresses := d.mail, sieve.Addresses(plan.Redirects)
 	key, err := m.redirectKey(addresses)
 	if err != nil {
 		return storeFailure(err)
@@ -90,8 +90,11 @@ func (d *delivery) redirect(ctx context.Context, plan filters.Plan) error {
 	failure := tx.Send(waiting, io.MultiReader(strings.NewReader(fields), m.spool.Reader()))
 	switch {
 	case failure == nil:
-		d.log(zerolog.InfoLevel).Strs("to", tx.Accepted).Bool("kept", !plan.ReliesOnRedirects()).Msg("mail redirected")
-		d.record(ctx, sieve.Seen{Key: key, For: redirectMemory})
+		d.log(zerolog.InfoLevel).Strs("to", tx.Accepted).Bool("kept", !plan.ReliesOnRedirects()).
+			Func(rule(originsOf(plan.Redirects)...)).Msg("mail redirected")
+		if m.mayBeCopy() {
+			d.record(ctx, sieve.Seen{Key: key, For: redirectMemory})
+		}
 		return nil
 	case !plan.ReliesOnRedirects():
 		d.logKept(tx.Accepted, failure)
@@ -102,6 +105,14 @@ func (d *delivery) redirect(ctx context.Context, plan filters.Plan) error {
 	// Without a reply, the MTA may have the mail, and would get it again with each attempt.
 	// If the user's copy fails, a second one for the site is the lesser harm.
 	return d.storeInstead(ctx, keepOnly(), tx.Accepted, failure)
+}
+
+func originsOf(redirects []sieve.Redirect) []sieve.Origin {
+	origins := make([]sieve.Origin, len(redirects))
+	for i, r := range redirects {
+		origins[i] = r.Origin
+	}
+	return origins
 }
 
 // storeInstead stores copies of a mail that some addresses do not get.
@@ -130,6 +141,9 @@ type runningRedirect struct {
 // beginRedirect returns a loop, or an error of the store. Otherwise the same redirect counts as a loop on this
 // node until the call of release. In a group that forwards to each other, its copies arrive at the same time.
 func (d *delivery) beginRedirect(ctx context.Context, key string) (release func(), err error) {
+	if !d.mail.mayBeCopy() {
+		return func() {}, d.checkLoop(ctx, key)
+	}
 	running := runningRedirect{d.to.User.Account, key}
 	_, isRunning := d.srv.redirects.LoadOrStore(running, nil)
 	if isRunning {
@@ -154,11 +168,20 @@ func (d *delivery) checkLoop(ctx context.Context, key string) error {
 	if len(message.FieldValues(header, "Received")) > maxHops {
 		return loop("the mail has passed too many servers")
 	}
+	if !d.mail.mayBeCopy() {
+		return nil
+	}
 	isRecorded, err := d.history().Has(ctx, d.to.User.Account, key)
 	if isRecorded {
 		return errRedirectedBefore
 	}
 	return err
+}
+
+// mayBeCopy reports whether an equal mail is the same one. Devices repeat an alarm without a Message-ID. In a loop,
+// a mail gains redirectedFrom.
+func (m *mail) mayBeCopy() bool {
+	return len(message.FieldValues(m.header, "Message-ID")) > 0 || len(message.FieldValues(m.header, redirectedFrom)) > 0
 }
 
 // redirectKey identifies the mail on its way to some addresses, whatever trace fields it has gained. It covers

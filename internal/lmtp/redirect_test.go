@@ -92,7 +92,7 @@ func TestSitesCopyIsNoneOfTheUsers(t *testing.T) {
 		s.script(redirectOnly)
 		s.sink.Reply(step, "554 5.7.1 never")
 		node := s.node()
-		node.o.Filters.Runner.SetSiteRules(filters.ReadSiteRules(rules, true))
+		node.o.Filters.Runner.SetSite(filters.Site{Before: filters.ReadSiteRules(rules, true)})
 		s.want(step, s.outcome(node, letter("")), want)
 	}
 }
@@ -121,6 +121,18 @@ func TestRedirectWithoutSenderOrMTAKeeps(t *testing.T) {
 	s.want("without a sender", s.stored()+"|"+s.sent(), "INBOX|"+annAtHome)
 	node.o.Filters.MTA.Address = ""
 	s.want("without an MTA", s.outcome(node, letter("")+"more\r\n"), "250|INBOX INBOX|")
+}
+
+func TestEqualAlarmsAreAllRedirected(t *testing.T) {
+	s := newFilterSite(t)
+	s.script(redirectOnly)
+	const alarm = "Subject: door open\r\n\r\n"
+	for range 2 {
+		s.want("an alarm", s.outcome(s.node(), alarm), "250||"+annAtHome)
+	}
+	const forwarded = redirectedFrom + ": bob@example.org\r\n" + alarm
+	s.want("an alarm from a colleague", s.outcome(s.node(), forwarded), "250||"+annAtHome)
+	s.want("its copy by another way", s.outcome(s.node(), forwarded), "250|INBOX|")
 }
 
 func TestLoops(t *testing.T) {

@@ -10,10 +10,12 @@ import (
 
 	"github.com/rs/zerolog"
 
+	"github.com/starling-mail/starling/internal/auth"
 	"github.com/starling-mail/starling/internal/filters"
 	"github.com/starling-mail/starling/internal/filters/autoreply"
 	"github.com/starling-mail/starling/internal/filters/mta"
 	"github.com/starling-mail/starling/internal/sieve"
+	"github.com/starling-mail/starling/mailbox"
 )
 
 // This file sends vacation replies and notifications. They have an empty sender, so that they cause no bounces
@@ -28,10 +30,10 @@ var errAnswered = errors.New("the sender has had a reply")
 func (d *delivery) sendVacation(ctx context.Context, v *sieve.Vacation) {
 	err := d.tryVacation(ctx, v)
 	if err != nil {
-		d.log(levelOfUnsent(err)).Err(err).Msg("no vacation reply")
+		d.log(levelOfUnsent(err)).Err(err).Func(rule(v.Origin)).Msg("no vacation reply")
 		return
 	}
-	d.log(zerolog.InfoLevel).Str("to", d.mail.trace.from).Msg("vacation reply sent")
+	d.log(zerolog.InfoLevel).Str("to", d.mail.trace.from).Func(rule(v.Origin)).Msg("vacation reply sent")
 }
 
 // levelOfUnsent tells failures from mail that is not due a reply.
@@ -89,6 +91,10 @@ func (d *delivery) vacationReply(ctx context.Context, v *sieve.Vacation) ([]byte
 	if err != nil {
 		return nil, err
 	}
+	sender := autoreply.UnknownSender(arrived, v)
+	if sender != "" && d.mayBeForeignAlias(ctx, sender) {
+		arrived.ForeignAlias = sender
+	}
 	text, err := autoreply.Vacation(arrived, v)
 	if err != nil {
 		return nil, err
@@ -103,6 +109,45 @@ func (d *delivery) vacationReply(ctx context.Context, v *sieve.Vacation) ([]byte
 		}
 	}
 	return text, nil
+}
+
+// mayBeForeignAlias reports whether an address may be an alias of the recipient that only the MTA knows. It must be in
+// a domain of the recipient, and nobody else's. In doubt it is not.
+func (d *delivery) mayBeForeignAlias(ctx context.Context, address string) bool {
+	user, err := d.srv.o.Store.User(ctx, d.to.User.Name)
+	if err != nil {
+		return false
+	}
+	_, domain := splitAddress(address)
+	sharesDomain := func(name string) bool {
+		_, own := splitAddress(name)
+		return strings.EqualFold(own, domain)
+	}
+	if !slices.ContainsFunc(slices.Concat([]string{user.Name, d.to.address}, user.Aliases), sharesDomain) {
+		return false
+	}
+	forms, err := d.srv.o.Names.Recipients(address)
+	if err != nil {
+		return false
+	}
+	return !slices.ContainsFunc(forms, func(form auth.Recipient) bool { return d.mayBeOtherUser(ctx, form.Name) })
+}
+
+// mayBeOtherUser reports whether the store, a backend or a login source may have a name for somebody else than the
+// recipient, who lacks it in the store.
+func (d *delivery) mayBeOtherUser(ctx context.Context, name string) bool {
+	err := d.srv.o.Store.CheckStored(ctx, name)
+	if mailbox.KindOf(err) != mailbox.NonExistent {
+		return true
+	}
+	if d.srv.o.Filters.SourceAccount == nil {
+		return false
+	}
+	account, err := d.srv.o.Filters.SourceAccount(ctx, name)
+	if err != nil {
+		return mailbox.KindOf(err) != mailbox.NonExistent
+	}
+	return account != d.to.User.Name
 }
 
 func (d *delivery) sendNotification(ctx context.Context, n sieve.Notification) {
@@ -130,7 +175,7 @@ func (d *delivery) sendNotification(ctx context.Context, n sieve.Notification) {
 		logUnsent(failure, tx.Accepted...)
 		return
 	}
-	d.log(zerolog.InfoLevel).Strs("to", tx.Accepted).Msg("notification sent")
+	d.log(zerolog.InfoLevel).Strs("to", tx.Accepted).Func(rule(n.Origin)).Msg("notification sent")
 }
 
 // notification returns the text of a notification, or the reason why none is due.

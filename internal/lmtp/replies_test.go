@@ -11,6 +11,7 @@ import (
 	"time"
 
 	"github.com/starling-mail/starling/internal/testsupport/smtpsink"
+	"github.com/starling-mail/starling/mailbox"
 )
 
 func TestClusterSendsOneReply(t *testing.T) {
@@ -76,6 +77,60 @@ func TestWhichAddressesAreTheUsers(t *testing.T) {
 		replies := s.sink.Take()
 		if (len(replies) > 0) != (c.from != "") || c.from != "" && !strings.Contains(replies[0].Text, "\r\nFrom: <"+c.from+">") {
 			t.Errorf("%+v: got %q", c, replies)
+		}
+	}
+}
+
+// aliasStore is a memoryStore that knows which names it lacks.
+type aliasStore struct{ memoryStore }
+
+func (s aliasStore) CheckStored(_ context.Context, name string) error {
+	if name == "team@example.org" {
+		return nil
+	}
+	return failed("check", mailbox.NonExistent)
+}
+
+func TestReplyFromAliasOfTheMTA(t *testing.T) {
+	sourceAccount := func(_ context.Context, name string) (string, error) {
+		switch name {
+		case "a.smith@example.org":
+			return "ann@example.org", nil
+		case "boss@example.org":
+			return name, nil
+		case "down@example.org":
+			return "", failed("lookup", mailbox.Unavailable)
+		}
+		return "", failed("lookup", mailbox.NonExistent)
+	}
+	for _, c := range []struct {
+		field, from string
+		isKept      bool
+	}{
+		{"To", "office@example.org", true},
+		{"Cc", "a.smith@example.org", true},
+		{"Bcc", "office@example.org", false},
+		{"To", "office@example.net", false},
+		{"To", "team@example.org", false},
+		{"To", "team+x@example.org", false},
+		{"To", "boss@example.org", false},
+		{"To", "down@example.org", false},
+	} {
+		s := newFilterSite(t)
+		s.script(`vacation :from "` + c.from + `" :addresses "` + c.from + `" "away"; notify :from "` + c.from + `" "mailto:a@example.com";`)
+		node := s.node()
+		node.o.Store = aliasStore{memoryStore{s.store}}
+		node.o.Filters.SourceAccount = sourceAccount
+		s.deliver(node, "ann", c.field+": "+c.from+"\r\n\r\n")
+		sent := s.sink.Take()
+		if len(sent) != 2 {
+			t.Errorf("%+v: got %q", c, sent)
+		}
+		for _, mail := range sent {
+			isReply := mail.To[0] == stranger
+			if strings.Contains(mail.Text, "\r\nFrom: <"+c.from+">") != (c.isKept && isReply) {
+				t.Errorf("%+v: got %q", c, mail)
+			}
 		}
 	}
 }

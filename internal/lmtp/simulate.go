@@ -2,6 +2,7 @@ package lmtp
 
 import (
 	"context"
+	"errors"
 	"io"
 	"slices"
 
@@ -55,11 +56,14 @@ func (s *simulation) simulate(ctx context.Context) error {
 		s.report.Faults = append(s.report.Faults, fault.Error())
 	}
 	if plan.Rejection != nil {
-		s.add("reject", rejectionText(*plan.Rejection), nil)
+		s.add("reject", rejectionText(*plan.Rejection), plan.Dropped, nil)
 		return nil
 	}
-	if len(plan.Copies) == 0 && len(plan.Redirects) == 0 {
-		s.add("discard", "", nil)
+	if plan.Discards() {
+		s.add("discard", "", plan.Dropped, nil)
+	}
+	if plan.Withheld != "" {
+		s.add("sending", "", sieve.Origin{}, errors.New(plan.Withheld))
 	}
 	isRedirected, err := s.addRedirects(ctx, plan.Redirects)
 	if err != nil {
@@ -70,22 +74,22 @@ func (s *simulation) simulate(ctx context.Context) error {
 	}
 	if plan.Vacation != nil {
 		_, obstacle := s.vacationReply(ctx, plan.Vacation)
-		s.add("vacation", s.mail.trace.from, s.orMissingMTA(obstacle))
+		s.add("vacation", s.mail.trace.from, plan.Vacation.Origin, s.orMissingMTA(obstacle))
 	}
 	for _, n := range plan.Notifications {
 		_, obstacle := s.notification(ctx, n)
 		for _, to := range slices.Concat(n.To, n.Cc) {
-			s.add("notify", to, s.orMissingMTA(obstacle))
+			s.add("notify", to, n.Origin, s.orMissingMTA(obstacle))
 		}
 	}
 	return s.addCopies(ctx, plan.Copies)
 }
 
-func (s *simulation) addRedirects(ctx context.Context, addresses []string) (isRedirected bool, _ error) {
-	if len(addresses) == 0 {
+func (s *simulation) addRedirects(ctx context.Context, redirects []sieve.Redirect) (isRedirected bool, _ error) {
+	if len(redirects) == 0 {
 		return false, nil
 	}
-	key, err := s.mail.redirectKey(addresses)
+	key, err := s.mail.redirectKey(sieve.Addresses(redirects))
 	if err != nil {
 		return false, err
 	}
@@ -94,8 +98,8 @@ func (s *simulation) addRedirects(ctx context.Context, addresses []string) (isRe
 		return false, obstacle
 	}
 	obstacle = s.orMissingMTA(obstacle)
-	for _, to := range addresses {
-		s.add("redirect", to, obstacle)
+	for _, r := range redirects {
+		s.add("redirect", r.To, r.Origin, obstacle)
 	}
 	return obstacle == nil, nil
 }
@@ -106,7 +110,7 @@ func (s *simulation) addCopies(ctx context.Context, copies []sieve.Copy) error {
 		return err
 	}
 	for _, to := range destinations {
-		action := filters.Action{Kind: "store", Target: to.box.Name, Note: to.replaced}
+		action := filters.Action{Kind: "store", Target: to.box.Name, Note: to.replaced, Rule: to.origin.String()}
 		for _, flag := range to.flags.List() {
 			action.Flags = append(action.Flags, string(flag))
 		}
@@ -119,8 +123,8 @@ func (s *simulation) addCopies(ctx context.Context, copies []sieve.Copy) error {
 }
 
 // add adds an action, which is skipped if there is an obstacle.
-func (s *simulation) add(kind, target string, obstacle error) {
-	action := filters.Action{Kind: kind, Target: target}
+func (s *simulation) add(kind, target string, origin sieve.Origin, obstacle error) {
+	action := filters.Action{Kind: kind, Target: target, Rule: origin.String()}
 	if obstacle != nil {
 		action.Skipped = true
 		action.Note = obstacle.Error()

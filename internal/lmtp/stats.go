@@ -17,6 +17,8 @@ type Stats struct {
 	// Delivered, Deferred (temporary errors, 4xx) and Refused (permanent errors, 5xx) count
 	// recipients. Calls of Deliver are included.
 	Delivered, Deferred, Refused uint64
+	// UserFaults and SiteFaults count the deliveries at which a script of a user, or the site's rules, have failed.
+	UserFaults, SiteFaults uint64
 }
 
 type counters struct {
@@ -45,8 +47,12 @@ func (s *Server) took(size int64) {
 // Stats returns the current counts.
 func (s *Server) Stats() Stats {
 	n, at := &s.counters, s.frontend.Stats()
-	return Stats{
+	stats := Stats{
 		Connections: at.Open, Turned: at.Refused, Messages: n.messages.Load(), Bytes: n.bytes.Load(),
 		Delivered: n.delivered.Load(), Deferred: n.deferred.Load(), Refused: n.refused.Load(),
 	}
+	if s.o.Filters != nil {
+		stats.UserFaults, stats.SiteFaults = s.o.Filters.Runner.FaultCounts()
+	}
+	return stats
 }

@@ -26,7 +26,7 @@ func (d *delivery) store(ctx context.Context, copies []sieve.Copy) error {
 	var filled []mailbox.ID
 	for i, to := range destinations {
 		if to.replaced != "" {
-			d.log(zerolog.InfoLevel).Str("reason", to.replaced).Msg("a filter's mailbox is not used")
+			d.log(zerolog.InfoLevel).Str("reason", to.replaced).Func(rule(to.origin)).Msg("a filter's mailbox is not used")
 		}
 		filled, err = d.storeCopy(ctx, draft, to, filled)
 		if err != nil && i == 0 {
@@ -80,7 +80,7 @@ func (d *delivery) storeCopy(ctx context.Context, draft mailstore.Draft, to dest
 	m := d.mail
 	d.srv.o.Log.Info().Str("id", m.trace.id).Str("user", d.to.User.Name).Str("mailbox", to.box.Name).
 		Str("uid", appended.Change.Added.String()).Int64("size", draft.Size()).Str("from", m.trace.from).
-		Str("message_id", m.sentAs.messageID).Str("queue_id", m.sentAs.queueID).Msg("mail delivered")
+		Str("message_id", m.sentAs.messageID).Str("queue_id", m.sentAs.queueID).Func(rule(to.origin)).Msg("mail delivered")
 	return append(filled, to.box.ID), nil
 }
 

@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"maps"
 	"slices"
+	"strings"
 	"sync"
 	"time"
 
@@ -40,6 +41,21 @@ func (r *run) findScript(ctx context.Context) {
 	}
 }
 
+// checkSettings notes a vacation reply or forwarding in the store, which no backend takes over.
+func (r *run) checkSettings(ctx context.Context) {
+	if !r.plan.Source.IsLocal() {
+		return
+	}
+	scripts, _ := r.Server.Do(ctx, admin.GetScripts{User: r.plan.User}) // findScript has noted an error
+	if scripts.Settings.Vacation.IsPending() {
+		r.noteSieve("the user's vacation reply ends with the switch: set it again at the target")
+	}
+	to := scripts.Settings.Forwarding.To
+	if len(to) > 0 {
+		r.noteSieve("the user's forwarding to %s ends with the switch: set it again at the target", strings.Join(to, ", "))
+	}
+}
+
 // tryScripts is copyScripts for a dry run.
 func (r *run) tryScripts(ctx context.Context) {
 	texts, active := r.sourceScripts(ctx)
@@ -48,9 +64,12 @@ func (r *run) tryScripts(ctx context.Context) {
 	if err != nil {
 		r.noteSieve("the active Sieve script would not work here: %v", err)
 	}
+	for _, warning := range scripts.Warnings() {
+		r.noteSieve("%s", warning)
+	}
 	for _, box := range scripts.Mailboxes() {
 		i := slices.IndexFunc(r.result.Renamed, func(rename Rename) bool { return rename.From == box.Name })
-		if i >= 0 {
+		if i >= 0 && !slices.Contains(filters.Spellings(box.Name), r.result.Renamed[i].To) {
 			r.noteSieve("the active Sieve script files into %q, which becomes %q: change the script after the switch", box.Name, r.result.Renamed[i].To)
 		}
 	}

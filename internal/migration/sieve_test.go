@@ -6,6 +6,7 @@ import (
 	"testing"
 
 	"github.com/starling-mail/starling/internal/admin"
+	"github.com/starling-mail/starling/internal/filters"
 	"github.com/starling-mail/starling/internal/proxy/placement"
 )
 
@@ -82,4 +83,22 @@ func TestScriptsThatWorkDifferently(t *testing.T) {
 	l.front.giveScripts(bob, map[string]string{"main": "keep;"}, "")
 	wantSieveWarnings(t, l.mustMigrate(bob, placement.LocalName), `others with their names: "main"`, "none is in the store")
 	l.front.wantScripts(bob, map[string]string{"main": "keep;", "more": "stop;"}, "")
+}
+
+func TestSettingsEndAtABackend(t *testing.T) {
+	l := newSieveLab(t)
+	l.mustMigrate(ada, placement.LocalName)
+	editor := l.front.Admin().ScriptEditor()
+	editor.CanSend = true
+	u, err := l.front.Admin().Store.User(t.Context(), ada)
+	must(t, err)
+	for _, c := range []filters.Change{filters.SetVacation{Text: "Away."}, filters.SetForwarding{To: []string{"ada@example.com"}}} {
+		_, err = editor.Apply(t.Context(), filters.Owner{Account: u.Account, Name: u.Name}, filters.Author{}, c)
+		must(t, err)
+	}
+	want := []string{"vacation reply ends with the switch", "forwarding to ada@example.com ends"}
+	dry := l.migrator("new")
+	dry.DryRun = true
+	wantSieveWarnings(t, dry.Migrate(t.Context(), ada), want...)
+	wantSieveWarnings(t, l.mustMigrate(ada, "new"), want...)
 }

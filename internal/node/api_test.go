@@ -29,6 +29,7 @@ const (
 		upstream = [{ name = "pool", servers = ["127.0.0.1:1", %q], tls = "none", users = ["*@pool.example"] },
 			{ name = "single", servers = ["127.0.0.1:3"], users = ["*@single.example"] }]
 		api.listen = "127.0.0.1:0"
+		sieve.smtp = "127.0.0.1:1"
 	`
 )
 

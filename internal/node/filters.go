@@ -2,6 +2,7 @@ package node
 
 import (
 	"context"
+	"errors"
 	"fmt"
 	"math/rand/v2"
 	"strings"
@@ -20,7 +21,13 @@ import (
 
 // newScriptEditor returns an Editor for the Sieve scripts of the local users.
 func (n *storeStage) newScriptEditor(c *config.Config) *filters.Editor {
-	return &filters.Editor{Store: n.local, CanSend: c.Sieve.SMTP != "", AnnotationSize: int(c.Store.AnnotationSize), Log: n.log}
+	return &filters.Editor{
+		Store:          n.local,
+		CanSend:        c.Sieve.SMTP != "",
+		AnnotationSize: int(c.Store.AnnotationSize),
+		Slots:          n.compileSlots,
+		Log:            n.log,
+	}
 }
 
 // newFilters returns the options for the filters of deliveries. rights is nil in a subcommand. A fault in the
@@ -32,23 +39,46 @@ func (n *storeStage) newFilters(c *config.Config, hostname string, rights *shari
 		Store:      n.local,
 		Separators: c.Auth.DetailSeparators,
 	}
-	f.Runner.SetSiteRules(readSiteRules(c.Sieve))
+	f.Runner.SetSite(readSiteRules(c.Sieve))
+	if c.Store.DeletedRetention > 0 {
+		f.QuotaPolicy = n.quotaPolicy
+	}
+	if n.sources != nil {
+		f.SourceAccount = n.sources.AccountName
+	}
 	if c.Sharing.Enabled {
 		f.Shared = sharedMailboxes{store: n.local, rights: rights, config: n.config.Load}.find
 	}
 	return f
 }
 
-func readSiteRules(c config.Sieve) filters.SiteRules {
-	return filters.ReadSiteRules(c.Before, c.SMTP != "")
+func readSiteRules(c config.Sieve) filters.Site {
+	canSend := c.SMTP != ""
+	return filters.Site{Before: filters.ReadSiteRules(c.Before, canSend), After: filters.ReadSiteRules(c.After, canSend)}
 }
 
-func checkSiteRules(c *config.Config) error { return atKey("sieve.before", readSiteRules(c.Sieve).Err) }
+func siteError(site filters.Site) error {
+	return errors.Join(atKey("sieve.before", site.Before.Err), atKey("sieve.after", site.After.Err))
+}
+
+func checkSiteRules(c *config.Config) error { return siteError(readSiteRules(c.Sieve)) }
+
+// siteRulesWarnings returns the faults that let the site's rules run all the same.
+func siteRulesWarnings(c *config.Config) (list []string) {
+	site := readSiteRules(c.Sieve)
+	if warning := site.Before.Warning(); warning != "" {
+		list = append(list, "sieve.before: "+warning)
+	}
+	if warning := site.After.Warning(); warning != "" {
+		list = append(list, "sieve.after: "+warning)
+	}
+	return list
+}
 
 // reloadedSiteRules reads the rules of the next configuration. A new sieve.smtp needs a restart.
-func reloadedSiteRules(current, next *config.Config) (filters.SiteRules, error) {
-	rules := readSiteRules(config.Sieve{Before: next.Sieve.Before, SMTP: current.Sieve.SMTP})
-	return rules, atKey("sieve.before", rules.Err)
+func reloadedSiteRules(current, next *config.Config) (filters.Site, error) {
+	rules := readSiteRules(config.Sieve{Before: next.Sieve.Before, After: next.Sieve.After, SMTP: current.Sieve.SMTP})
+	return rules, siteError(rules)
 }
 
 // sharedMailboxes finds the mailboxes of other owners for filters.
@@ -99,7 +129,7 @@ func (s sharedMailboxes) table(ctx context.Context) (*sharing.Table, error) {
 	return sharing.NewTable(acl), nil
 }
 
-// pruneFilterHistory removes expired keys until ctx ends. The random pauses keep nodes from doing so together.
+// pruneFilterHistory removes expired keys and failures until ctx ends. The random pauses keep nodes from doing so together.
 func (s *Server) pruneFilterHistory(ctx context.Context) {
 	const (
 		firstWithin = time.Hour // so that a node that restarts often prunes too
@@ -114,7 +144,7 @@ func (s *Server) pruneFilterHistory(ctx context.Context) {
 		if clockHasJumped(s.local) { // all keys would seem expired
 			continue
 		}
-		err := s.filters.Runner.History().Prune(ctx)
+		err := errors.Join(s.filters.Runner.History().Prune(ctx), s.filters.Runner.PruneFailures(ctx))
 		if err != nil && ctx.Err() == nil {
 			s.log.Warn().Err(err).Msg("expired records of filters are not removed; trying again later")
 		}

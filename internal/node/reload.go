@@ -20,7 +20,7 @@ func (s *Server) reload() {
 	if err == nil {
 		err = checkChangedDatabases(current, next)
 	}
-	var siteRules filters.SiteRules
+	var siteRules filters.Site
 	if err == nil {
 		siteRules, err = reloadedSiteRules(current, next)
 	}
@@ -49,7 +49,7 @@ func (s *Server) reload() {
 	}
 	s.config.Store(&merged)
 	s.reloadTLS()
-	s.filters.Runner.SetSiteRules(siteRules)
+	s.filters.Runner.SetSite(siteRules)
 	s.watches.reload()
 	if s.director != nil {
 		s.director.Configure(s.directorSettings(&merged))

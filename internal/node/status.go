@@ -103,6 +103,7 @@ type storedFacts struct {
 	disk       status.Disk
 	groups     []status.Group
 	devices    []status.Failure
+	filters    []status.ReportedProblem
 	queueError error // of reading the event queue, which clients do not need
 }
 
@@ -146,6 +147,7 @@ func (s *Server) readStore(ctx context.Context) storedFacts {
 	}
 	asking.Go(func() { facts.identities = s.databaseIdentities(ctx) })
 	facts.devices = s.deviceFailures(ctx)
+	facts.filters = s.filterProblems(ctx)
 	asking.Wait()
 	facts.groups = slices.Concat(groups...)
 	for i, err := range errs {

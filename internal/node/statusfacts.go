@@ -59,6 +59,7 @@ func (s *Server) gatherFacts(stored storedFacts) *status.Facts {
 	f.Reload = s.status.lastReload()
 	f.OpenFiles, f.MaxFiles = openFiles()
 	f.Reported = append(f.Reported, mtaProblems(s.filters.MTA)...)
+	f.Reported = append(f.Reported, stored.filters...)
 	s.addCounters(f)
 	if s.member != nil {
 		s.addClusterFacts(f)

@@ -9,6 +9,7 @@ import (
 	"github.com/starling-mail/starling/internal/auth/source"
 	"github.com/starling-mail/starling/internal/config"
 	"github.com/starling-mail/starling/internal/events/push"
+	"github.com/starling-mail/starling/internal/filters"
 	"github.com/starling-mail/starling/internal/mailstore"
 	"github.com/starling-mail/starling/internal/mailstore/blob"
 	"github.com/starling-mail/starling/internal/mailstore/cleanup"
@@ -23,20 +24,21 @@ import (
 // that a subcommand needs while no server runs.
 type storeStage struct {
 	*base
-	local       localStore // the local users and their mail
-	names       *auth.Normalizer
-	hasher      *auth.Hasher
-	loginMemory *sharedlogins.Memory // of the logins on all nodes
-	accounts    *auth.Service        // adds and changes local users
-	uses        *appPasswordUses     // records the last use of app passwords
-	lastLogins  *lastLogins          // records the last login of users
-	sources     *source.Set          // users outside of the store; nil if none are configured
-	proxy       *proxy.Proxy         // finds the servers of users
-	grants      *grant.Service       // the tokens for backends with login = "oauth"
-	push        *push.Service        // nil unless it is configured
-	openSearch  *opensearch.Index    // nil unless it is configured
-	traces      *tracing.Hub
-	suspects    suspects.Set // the messages that IMAP or POP3 could not read
+	local        localStore // the local users and their mail
+	names        *auth.Normalizer
+	hasher       *auth.Hasher
+	loginMemory  *sharedlogins.Memory // of the logins on all nodes
+	accounts     *auth.Service        // adds and changes local users
+	uses         *appPasswordUses     // records the last use of app passwords
+	lastLogins   *lastLogins          // records the last login of users
+	sources      *source.Set          // users outside of the store; nil if none are configured
+	proxy        *proxy.Proxy         // finds the servers of users
+	grants       *grant.Service       // the tokens for backends with login = "oauth"
+	push         *push.Service        // nil unless it is configured
+	openSearch   *opensearch.Index    // nil unless it is configured
+	traces       *tracing.Hub
+	compileSlots *filters.Slots // of all editors of scripts
+	suspects     suspects.Set   // the messages that IMAP or POP3 could not read
 }
 
 // newStoreStage opens the local store with open. The error is of kind mailbox.InUse if another
@@ -57,15 +59,16 @@ func newStoreStage(b *base, c *config.Config, open func() (localStore, error)) (
 	}
 
 	n := &storeStage{
-		base:        b,
-		local:       local,
-		names:       names,
-		hasher:      hasher,
-		loginMemory: memory,
-		uses:        newAppPasswordUses(local, b.log),
-		lastLogins:  newLastLogins(local, b.log),
-		traces:      tracing.NewHub(b.log, names.Normalize),
-		accounts:    auth.NewService(userStore{local, c}, names, hasher),
+		compileSlots: filters.NewSlots(),
+		base:         b,
+		local:        local,
+		names:        names,
+		hasher:       hasher,
+		loginMemory:  memory,
+		uses:         newAppPasswordUses(local, b.log),
+		lastLogins:   newLastLogins(local, b.log),
+		traces:       tracing.NewHub(b.log, names.Normalize),
+		accounts:     auth.NewService(userStore{local, c}, names, hasher),
 	}
 	n.sources, err = n.newSources(c)
 	if err != nil {

@@ -1,14 +1,16 @@
 package sieve
 
 import (
+	"cmp"
 	"slices"
 	"strings"
 )
 
+// MaxRecipients limits the addresses of a script's redirects and notifications together, for one mail.
+const MaxRecipients = 32
+
 const (
 	maxCopies = 32
-	// maxRecipients limits the addresses of redirects and notifications together.
-	maxRecipients = 4
 	// addressSteps is the cost of parsing an address, besides its bytes.
 	addressSteps = 200
 )
@@ -56,6 +58,7 @@ func (r *run) flagsOfCopy(flags []template) []string {
 
 func (r *run) store(stored Copy) {
 	r.spend(len(r.result.Copies) * (1 + len(stored.Mailbox)/scanBytes))
+	stored.Origin = r.origin()
 	r.result.addCopy(stored)
 	if len(r.result.Copies) > maxCopies {
 		r.fail("the mail is filed into more than %d mailboxes", maxCopies)
@@ -84,7 +87,10 @@ func (result *Result) addCopy(stored Copy) {
 
 // discard compiles the action of RFC 5228 §4.4.
 func (c *compiler) discard(*arguments) command {
-	return func(r *run) { r.keepCancelled = true }
+	return func(r *run) {
+		r.keepCancelled = true
+		r.result.Dropped = cmp.Or(r.result.Dropped, r.origin())
+	}
 }
 
 // redirect compiles the action of RFC 5228 §4.2.
@@ -106,9 +112,7 @@ func (c *compiler) redirect(a *arguments) command {
 			r.fail("%v", err)
 			return
 		}
-		if !containsAddress(r.result.Redirects, address) {
-			r.result.Redirects = append(r.result.Redirects, address)
-		}
+		r.result.AddRedirect(Redirect{To: address, Origin: r.origin()})
 		r.keepCancelled = r.keepCancelled || !keeps
 		r.checkRecipients()
 		r.checkRejection()
@@ -116,8 +120,8 @@ func (c *compiler) redirect(a *arguments) command {
 }
 
 func (r *run) checkRecipients() {
-	if len(r.result.Redirects)+len(r.result.notified()) > maxRecipients {
-		r.fail("redirects and notifications go to more than %d addresses", maxRecipients)
+	if len(r.result.Redirects)+len(r.result.notified()) > MaxRecipients {
+		r.fail("redirects and notifications go to more than %d addresses", MaxRecipients)
 	}
 }
 
@@ -129,6 +133,7 @@ func (c *compiler) reject(a *arguments) command {
 			r.fail("the mail is rejected twice")
 		}
 		r.result.Rejection = new(r.expand(reason))
+		r.result.Dropped = r.origin()
 		r.keepCancelled = true
 		r.checkRejection()
 	}

@@ -40,8 +40,8 @@ func TestLimitsOfActions(t *testing.T) {
 	m := newMail(letter)
 	for allowed, oneMore := range map[string]string{
 		repeat(maxCopies, `fileinto "#";`):                    `fileinto "x";`,
-		repeat(maxRecipients, `redirect "#@b.example";`):      `notify "mailto:x@b.example";`,
-		repeat(maxRecipients, `notify "mailto:#@b.example";`): `redirect "x@b.example";`,
+		repeat(MaxRecipients, `redirect "#@b.example";`):      `notify "mailto:x@b.example";`,
+		repeat(MaxRecipients, `notify "mailto:#@b.example";`): `redirect "x@b.example";`,
 		repeat(maxSeen, `if duplicate :uniqueid "#" {}`):      `if duplicate {}`,
 	} {
 		mustRun(t, allowed, m)
@@ -54,7 +54,7 @@ func TestLimitsOfActions(t *testing.T) {
 
 func TestCopyHasItsArguments(t *testing.T) {
 	got := mustRun(t, `set "a" "Spam"; fileinto :create :specialuse "\\Junk" "${a}"; fileinto :specialuse "\\Junk" "${a}";`, newMail(letter))
-	want := []Copy{{Mailbox: "Spam", Written: "${a}", Use: `\Junk`, Create: true}}
+	want := []Copy{{Mailbox: "Spam", Written: "${a}", Use: `\Junk`, Create: true, Origin: Origin{Line: 1}}}
 	if !reflect.DeepEqual(got.Copies, want) {
 		t.Errorf("got %+v", got.Copies)
 	}
@@ -101,7 +101,7 @@ func TestVacation(t *testing.T) {
 	got := *mustRun(t, `vacation :days 0 :subject "s" :from "Ann <a@b.example>" :addresses "c@b.example" :mime "t";`, m).Vacation
 	want := Vacation{
 		Key: got.Key, For: day, Subject: "s", From: "Ann <a@b.example>", Text: "t",
-		Addresses: []string{"c@b.example"}, MIME: true,
+		Addresses: []string{"c@b.example"}, MIME: true, Origin: Origin{Line: 1},
 	}
 	if !reflect.DeepEqual(got, want) {
 		t.Errorf("got %+v", got)
@@ -138,6 +138,7 @@ func TestNotification(t *testing.T) {
 		stranger + `notify "mailto:b@c.example?subject=${s}";`: {To: []string{"b@c.example"}, Subject: "hi", Importance: 2},
 		`set "a" "b@c.example"; notify "mailto:?cc=${a}";`:     {Cc: []string{"b@c.example"}, Importance: 2},
 	} {
+		want.Origin.Line = 1
 		got := mustRun(t, text, newMail(letter)).Notifications
 		if !reflect.DeepEqual(got, []Notification{want}) {
 			t.Errorf("%s: got %+v", text, got)

@@ -12,6 +12,9 @@ type Description struct {
 	Includes      []Include
 	// Mailboxes are those of fileinto whose names have no variable.
 	Mailboxes []Mailbox
+	// LineNotUTF8 is the line on which the first string in another encoding begins, or 0. Such a string matches
+	// no decoded header, and is garbled in a reply.
+	LineNotUTF8 int
 }
 
 // Sends reports whether the script needs an MTA.

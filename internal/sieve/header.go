@@ -25,6 +25,7 @@ const fieldMemory = 256
 
 func (r *run) parseHeader(text []byte) header {
 	h := header{}
+	r.willRead(int64(len(text)))
 	r.allocate(len(text))
 	// A tab that begins a folded line counts as a space, as in Pigeonhole, so that a phrase is
 	// found wherever the sender has folded it.

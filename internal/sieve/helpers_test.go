@@ -137,7 +137,7 @@ func outcome(t testing.TB, text string, m Mail) string {
 		}
 		actions = append(actions, action)
 	}
-	for _, address := range result.Redirects {
+	for _, address := range Addresses(result.Redirects) {
 		actions = append(actions, "redirect "+address)
 	}
 	for _, n := range result.Notifications {

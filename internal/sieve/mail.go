@@ -26,6 +26,11 @@ type Mail struct {
 	Now time.Time
 
 	Host Host
+	// BeforeLargeRead is called before the run reads more than 128 KiB of the mail, which can take many times as much
+	// memory. It may wait, and its error ends the run. It may be nil.
+	BeforeLargeRead func() error
+	// Main has the source and the name of the script that is run, for the origins of its actions.
+	Main Origin
 }
 
 // A Host answers the questions of a script about the account. An error ends the run, and Run

@@ -16,7 +16,7 @@ const (
 
 // root returns the MIME tree of the mail, or nil if the run has failed.
 func (r *run) root() *message.Part {
-	if r.structure == nil && r.spend64(r.mail.Size/scanBytes) {
+	if r.structure == nil && r.spend64(r.mail.Size/scanBytes) && r.willRead(r.mail.Size) {
 		parser := message.NewParser(message.Limits{})
 		_, err := io.Copy(parser, r.section(0, r.mail.Size))
 		r.abort(err)

@@ -34,6 +34,7 @@ func (c *compiler) notify(a *arguments) command {
 			Subject:    cmp.Or(r.expand(subject), uri.subject),
 			Body:       uri.body,
 			Importance: importances[level],
+			Origin:     r.origin(),
 		}
 		r.addNotification(n, uri)
 	}
@@ -86,7 +87,7 @@ func (r *run) addNotification(n Notification, uri mailto) {
 	notified := r.result.notified()
 	for i, address := range slices.Concat(uri.to, uri.cc) {
 		// One address above the limit is enough for the error.
-		if len(notified) > maxRecipients || containsAddress(notified, address) {
+		if len(notified) > MaxRecipients || containsAddress(notified, address) {
 			continue
 		}
 		notified = append(notified, address)

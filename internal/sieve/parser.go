@@ -47,21 +47,21 @@ type parser struct {
 	scanner
 }
 
-// parse returns the commands of a script.
-func parse(text string) ([]*node, error) {
+// parse returns the commands of a script, and Description.LineNotUTF8.
+func parse(text string) (commands []*node, lineNotUTF8 int, err error) {
 	before, _, hasNUL := strings.Cut(text, "\x00")
 	if hasNUL {
-		return nil, errorAt(1+strings.Count(before, "\n"), "the script has a NUL byte; save it as UTF-8")
+		return nil, 0, errorAt(1+strings.Count(before, "\n"), "the script has a NUL byte; save it as UTF-8")
 	}
 	p := parser{scanner{rest: text, line: 1}}
-	commands := p.commands(0)
+	commands = p.commands(0)
 	if p.peek() != 0 {
 		p.failExpected("a command")
 	}
 	if p.err != nil {
-		return nil, p.err
+		return nil, 0, p.err
 	}
-	return commands, nil
+	return commands, p.lineNotUTF8, nil
 }
 
 func (p *parser) commands(depth int) []*node {

@@ -7,7 +7,7 @@ import "time"
 type Result struct {
 	Copies []Copy
 	// Redirects are addresses without names or angle brackets, each only once.
-	Redirects []string
+	Redirects []Redirect
 	// Rejection is the text of reject or ereject. It excludes copies, redirects and vacation.
 	Rejection *string
 	Vacation  *Vacation
@@ -15,6 +15,30 @@ type Result struct {
 	Notifications []Notification
 	// Seen has the keys of duplicate, to be recorded after the delivery has succeeded.
 	Seen []Seen
+	// Dropped is the origin of the Rejection, or of the discard that leaves no copy and no redirect.
+	Dropped Origin
+}
+
+// A Redirect sends the mail on.
+type Redirect struct {
+	To     string
+	Origin Origin
+}
+
+// Addresses returns the recipients of redirects.
+func Addresses(redirects []Redirect) []string {
+	addresses := make([]string, len(redirects))
+	for i, r := range redirects {
+		addresses[i] = r.To
+	}
+	return addresses
+}
+
+// AddRedirect adds a redirect, unless the Result has one to that address.
+func (result *Result) AddRedirect(r Redirect) {
+	if !containsAddress(Addresses(result.Redirects), r.To) {
+		result.Redirects = append(result.Redirects, r)
+	}
 }
 
 // A Copy is to be stored in a mailbox.
@@ -27,6 +51,7 @@ type Copy struct {
 	Use    string
 	Flags  []string
 	Create bool
+	Origin Origin
 }
 
 // A Vacation is a request for a reply. The caller decides whether the sender is due one
@@ -39,6 +64,7 @@ type Vacation struct {
 	Text      string
 	Addresses []string
 	MIME      bool // Text is a MIME entity with its header
+	Origin    Origin
 }
 
 // A Notification is a request for a mail about the filtered mail (RFC 5435, RFC 5436). The caller
@@ -53,6 +79,7 @@ type Notification struct {
 	Subject    string
 	Body       string // the URI's body; may be ""
 	Importance int    // 1 is high, 2 normal, 3 low
+	Origin     Origin
 }
 
 // A Seen is a key to remember for a time.

@@ -78,6 +78,9 @@ func (s *Script) Run(m Mail) (Result, error) {
 	if !r.keepCancelled {
 		r.addImplicitKeep()
 	}
+	if len(r.result.Copies) > 0 || len(r.result.Redirects) > 0 {
+		r.result.Dropped = Origin{} // a discard has only cancelled the implicit keep
+	}
 	return r.result, nil
 }
 
@@ -109,6 +112,15 @@ func (r *run) spend64(steps int64) bool {
 	r.steps += steps
 	if r.steps > maxSteps {
 		r.fail("the script needs too many steps for this mail")
+	}
+	return r.err == nil
+}
+
+// willRead announces that the run reads so many bytes of the mail, and reports whether it goes on.
+func (r *run) willRead(bytes int64) bool {
+	const largeRead = 128 << 10
+	if bytes > largeRead && r.mail.BeforeLargeRead != nil && r.err == nil {
+		r.abort(r.mail.BeforeLargeRead())
 	}
 	return r.err == nil
 }

@@ -75,7 +75,7 @@ func TestConcurrentRuns(t *testing.T) {
 	var runs sync.WaitGroup
 	for i := range 8 {
 		runs.Go(func() {
-			want := []Copy{{Mailbox: fmt.Sprint(i), Written: "${1}", Flags: []string{fmt.Sprint("f", i)}}}
+			want := []Copy{{Mailbox: fmt.Sprint(i), Written: "${1}", Flags: []string{fmt.Sprint("f", i)}, Origin: Origin{Line: 1}}}
 			for range 50 {
 				got, err := s.Run(newMail(fmt.Sprintf("Subject: n%d\n\n", i)))
 				if err != nil || !reflect.DeepEqual(got.Copies, want) {
@@ -110,7 +110,7 @@ func FuzzScript(f *testing.F) {
 			}
 			return
 		}
-		for _, address := range append(result.notified(), result.Redirects...) {
+		for _, address := range append(result.notified(), Addresses(result.Redirects)...) {
 			if strings.ContainsAny(address, "\r\n\x00") || !s.Describe().Sends() {
 				t.Fatalf("mail goes to %q", address)
 			}

@@ -12,6 +12,8 @@ type scanner struct {
 	rest string // not yet read; empty after an error
 	line int
 	err  *Error
+
+	lineNotUTF8 int // see Description
 }
 
 func (s *scanner) fail(line int, format string, args ...any) {
@@ -134,15 +136,21 @@ func (s *scanner) atString() bool {
 
 // string reads a string in either form (RFC 5228 §2.4.2). Its line ends become CRLF.
 func (s *scanner) string() string {
-	switch {
-	case !s.atString():
+	if !s.atString() {
 		s.failExpected("a string")
 		return ""
-	case s.accept('"'):
-		return s.quotedString()
-	default:
-		return s.multiLineString()
 	}
+	line := s.line
+	var text string
+	if s.accept('"') {
+		text = s.quotedString()
+	} else {
+		text = s.multiLineString()
+	}
+	if s.lineNotUTF8 == 0 && !utf8.ValidString(text) {
+		s.lineNotUTF8 = line
+	}
+	return text
 }
 
 func (s *scanner) quotedString() string {

@@ -57,12 +57,13 @@ func Compile(text string) (*Script, error) {
 	if strings.HasPrefix(text, "\xff\xfe") || strings.HasPrefix(text, "\xfe\xff") {
 		return nil, errorAt(1, "the script is in UTF-16; save it as UTF-8")
 	}
-	nodes, err := parse(strings.TrimPrefix(text, "\ufeff"))
+	nodes, lineNotUTF8, err := parse(strings.TrimPrefix(text, "\ufeff"))
 	if err != nil {
 		return nil, err
 	}
 	c := newCompiler()
 	c.script.memory += len(text)
+	c.script.description.LineNotUTF8 = lineNotUTF8
 	c.script.commands = c.block(c.requirements(nodes))
 	if c.err != nil {
 		return nil, c.err

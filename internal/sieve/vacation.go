@@ -49,6 +49,7 @@ func (c *compiler) vacation(a *arguments) command {
 			Text:      r.expand(reason),
 			Addresses: r.expandAll(addresses),
 			MIME:      isMIME,
+			Origin:    r.origin(),
 		}
 		r.checkRejection()
 	}

@@ -319,6 +319,10 @@ var classes = []class{{
 		"Vacation replies and notifications are not sent.",
 	remedy: "Search the MTA's log for the reply, and check its restrictions and milters for mail from the node.",
 }, {
+	kind: FilterFailing, severity: Warning, section: "a-filter-fails",
+	impact: "A script that fails keeps the mail, and files, forwards and answers nothing.",
+	remedy: `"imapd sieve list USER" shows the line. A change of the script ends this report.`,
+}, {
 	kind: MailDeferred, severity: Warning, section: "mail-waits-at-the-mta", grace: 30 * time.Minute,
 	impact: "The mail waits in the MTA's queue.",
 	remedy: `Search the node's log for "mail refused". The usual reasons are a full mailbox and a failing store or backend.`,

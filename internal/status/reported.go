@@ -8,6 +8,7 @@ const (
 	CleanupStopped    Kind = "cleanup_stopped"
 	ListenerFailing   Kind = "listener_failing"
 	MTAFailing        Kind = "mta_failing"
+	FilterFailing     Kind = "filter_failing"
 
 	MigrationUnfinished Kind = "migration_unfinished"
 	MigrationConflict   Kind = "migration_conflict"

@@ -70,8 +70,8 @@ func startFilteringNode(t *testing.T, settings node.Settings, mta string) (*node
 	pop3, err := testhost.FreeAddr()
 	e2e.Must(t, err)
 	dir := t.TempDir()
-	spamRule := e2e.WriteFile(t, dir, "before.sieve", e2e.BlockWith(t, "../docs/guides/sieve.md", ":specialuse"))
-	settings["sieve"] = map[string]any{"smtp": mta, "before": spamRule}
+	spamRule := e2e.WriteFile(t, dir, "after.sieve", e2e.BlockWith(t, "../docs/guides/sieve.md", ":specialuse"))
+	settings["sieve"] = map[string]any{"smtp": mta, "after": spamRule}
 	settings["listen"] = map[string]any{"managesieve": manageSieve, "pop3": pop3}
 	n, err := node.New(e2e.Binary, dir, settings)
 	e2e.Must(t, err)

@@ -27,7 +27,7 @@ func concernsUser(p status.Problem, user string, backend admin.Backend) bool {
 	switch p.Kind {
 	case status.MailboxesPolled, status.MailboxesUnwatched:
 		return false // the report has the user's own mailboxes
-	case status.UserLimit, status.UsersFailing, status.MTAFailing:
+	case status.UserLimit, status.UsersFailing, status.MTAFailing, status.FilterFailing:
 		return slices.Contains(p.Users, user)
 	case status.NodeAlone, status.NodeMissing, status.LinkCut, status.MailDeferred, status.DiskLow:
 		return true

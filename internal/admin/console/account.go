@@ -10,7 +10,6 @@ import (
 
 	"github.com/starling-mail/starling/internal/admin"
 	"github.com/starling-mail/starling/internal/auth"
-	"github.com/starling-mail/starling/internal/filters"
 	"github.com/starling-mail/starling/mailbox"
 )
 
@@ -24,7 +23,7 @@ type accountPage struct {
 	NoAdmin     string // see whyNoAdmin
 	Offers      []admin.Offer
 	Push        *deviceList
-	Forwardings filters.Forwardings
+	Forwarding  forwardingSection
 
 	NoAppPasswords string // why the user cannot create any
 	SourceVisible  bool   // Starling sees a new password in the user's login source
@@ -52,7 +51,7 @@ func (v *request) account() error {
 	if page.Push, err = v.devices(); err != nil {
 		return err
 	}
-	if page.Forwardings, err = v.do(admin.GetForwardings{User: v.user.Name}); err != nil {
+	if page.Forwarding, err = v.forwardingSection(v.user, true); err != nil {
 		return err
 	}
 	return v.show("account", "My account", page)
@@ -91,7 +90,11 @@ func (v *request) changePassword() error {
 	if p := v.o.Admin.Push; p != nil && len(p.Servers()) > 0 {
 		text += " If you have added phones for notices, add them again."
 	}
-	v.render(v.w, http.StatusOK, "message", view{Title: "Your password was changed", Return: "/login", Data: text})
+	warning := v.forwardingWarning(v.user.Name)
+	if warning.Text != "" { // its button needs a login, so the page after the next one repeats it
+		setCookie(v.w, v.client, noticeCookie, notice{forwarder: v.user.Name}.String())
+	}
+	v.render(v.w, http.StatusOK, "message", view{Title: "Your password was changed", Return: "/login", Warning: warning, Data: text})
 	return nil
 }
 
@@ -107,7 +110,8 @@ func (v *request) setPassword(user, password string) (note string, err error) {
 		note = " These app passwords have ended: “" + strings.Join(names, "”, “") + "”."
 	}
 	if err == nil {
-		note += v.passwordNote(user) + v.forwardingNote(user)
+		note += v.passwordNote(user)
+		v.warnOfForwardings(user)
 	}
 	return note, err
 }
@@ -163,7 +167,8 @@ func (v *request) addAppPassword() error {
 }
 
 func (v *request) revokeAppPassword(user string) (string, error) {
-	done := "The app password is revoked." + v.forwardingNote(user)
+	const done = "The app password is revoked."
+	v.warnOfForwardings(user)
 	return done, doneIfGone(v.change(admin.RevokeAppPassword{User: user, Name: v.field("name")}), done)
 }
 

@@ -32,7 +32,7 @@ type action struct {
 }
 
 // actions maps the values of the form field "do" to actions.
-var actions = map[string]action{
+var actions = withForwardingActions(map[string]action{
 	"end": {
 		admin:    true,
 		command:  "kick",
@@ -348,7 +348,7 @@ var actions = map[string]action{
 		details: (*request).notePassword,
 		show:    (*request).newPassword,
 	},
-}
+})
 
 func offerSubject(v *request) (string, error) { return v.field("owner"), nil }
 

@@ -140,7 +140,7 @@ func (v *request) origin() string {
 		return "/events"
 	}
 	if v.r.URL.Path == "/restore" {
-		return deletedPath(v.owner())
+		return v.deletedPathOfForm()
 	}
 	return "/account"
 }

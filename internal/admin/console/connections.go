@@ -130,3 +130,13 @@ func endedText(e admin.Ended) string {
 	}
 	return text
 }
+
+// programName describes the client of a connection to its user.
+func programName(c admin.Connection) string {
+	protocols := map[string]string{"pop3": "POP3", "managesieve": "ManageSieve, for filters", "submission": "SMTP, for sending"}
+	protocol := protocols[c.Protocol]
+	if c.Client != "" && protocol != "" {
+		return c.Client + " (" + protocol + ")"
+	}
+	return cmp.Or(c.Client, protocol, "unknown program")
+}

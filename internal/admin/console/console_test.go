@@ -14,6 +14,7 @@ import (
 	"github.com/starling-mail/starling/imapserver"
 	"github.com/starling-mail/starling/internal/admin"
 	"github.com/starling-mail/starling/internal/auth"
+	"github.com/starling-mail/starling/internal/filters"
 	"github.com/starling-mail/starling/internal/mailstore"
 	"github.com/starling-mail/starling/internal/mailstore/memory"
 	"github.com/starling-mail/starling/internal/telemetry/latency"
@@ -135,6 +136,7 @@ func newSiteOn(t *testing.T, store mailstore.Store, change func(*Options)) *site
 		{LoginID: "a-3", Node: "n2", User: root, Address: "192.0.2.9", Since: now, Active: now},
 	}}
 	service := &admin.Service{Store: s.store, Names: names, Accounts: auth.NewService(accounts{s.store}, names, hasher), Clients: s.clients}
+	service.ScriptEditor = func() *filters.Editor { return &filters.Editor{Store: service.Store, CanSend: true} }
 	s.clients.service = service
 	for _, u := range []admin.NewUser{{Name: root, Password: rootPassword, Admin: true}, {Name: ada, Password: adaPassword, Aliases: []string{"lovelace@example.org"}}} {
 		if _, err := service.Do(t.Context(), u); err != nil {

@@ -113,9 +113,9 @@ func (v *request) listDeleted(u mailbox.User) (deletedList, error) {
 		}
 	}
 	found, err := v.find(admin.MailWork{Do: admin.MailRestore, DryRun: true, User: u.Name, Keys: "ALL", Among: among}, math.MaxInt)
-	text := searchForm(strings.TrimSpace(v.query("search"))) // SEARCH would tell accents apart
+	matches := wordSearch(v.query("search")) // SEARCH would tell accents apart
 	list.messages = slices.DeleteFunc(found.Messages, func(m foundMessage) bool {
-		return text != "" && !strings.Contains(searchForm(m.From+"\n"+m.Subject+"\n<"+m.MessageID+">"), text)
+		return !matches(m.From + "\n" + m.Subject + "\n<" + m.MessageID + ">")
 	})
 	return list, err
 }

@@ -36,12 +36,13 @@ func TestRestore(t *testing.T) {
 	b.checkForms()
 	b.press("Restore the chosen messages", "message", "nonsense").has(http.StatusBadRequest)
 	b.get("/deleted?search=two").sees("1 message", "two").misses("three")
-	b.press("Restore the chosen messages").sees("Restored: 1 message, to INBOX.", "2 messages", "one").misses("two")
+	b.press("Restore the chosen messages").sees("Restored: 1 message, to INBOX.").get("/deleted").sees("2 messages", "one").misses("two")
 	newBrowser(t, s).logIn(ada, adaPassword).get("/deleted?name=" + root).sees("2 messages") // her own
 
 	other := newBrowser(t, s).logIn(root, rootPassword).get("/deleted").sees("There is no deleted mail")
 	other.get("/user?name=" + ada).sees("Deleted mail")
-	other.get("/deleted?name="+ada+"&search=one").sees("guest@example.org from 192.0.2.99 (Mail 3)").press("Restore the chosen messages").sees("Restored: 1 message, to INBOX.", "three").misses("one ")
+	other.get("/deleted?name="+ada+"&search=one").sees("guest@example.org from 192.0.2.99 (Mail 3)").press("Restore the chosen messages").sees("Restored: 1 message, to INBOX.")
+	other.get(deletedPath(ada)).sees("three").misses("one ")
 	s.logs(t, root, "mail restore", ada)
 
 	u, err := s.store.User(t.Context(), ada)
@@ -61,7 +62,8 @@ func TestRestore(t *testing.T) {
 		}
 	}
 	b.get("/deleted?copies=yes").sees("Projects with the folders below it", "Projects2", "7 messages").checkForms()
-	b.press("Restore the folder").sees("Restored: 4 messages, to Projects, Projects/<b>2026</b>.", "Projects2", "2 duplicates").misses("with the folders below it")
+	b.press("Restore the folder").sees("Restored: 4 messages, to Projects, Projects/<b>2026</b>.", "all deleted copies")
+	b.get("/deleted").sees("Projects2", "2 duplicates").misses("with the folders below it")
 
 	full := admin.SetQuota{User: ada, Limits: &mailbox.QuotaLimits{Storage: 1, Messages: -1}}
 	if _, err := s.o.Admin.Do(t.Context(), full); err != nil {

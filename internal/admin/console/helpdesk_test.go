@@ -234,7 +234,8 @@ func TestRestoreAll(t *testing.T) {
 		t.Fatal(err)
 	}
 	b := newBrowser(t, s).logIn(ada, adaPassword).get("/deleted").sees("INBOX 450")
-	b.get("/deleted?search=invoice").press("Restore all 225 found").sees("Restored: 225 messages, to INBOX.", "INBOX 225").misses("invoice")
+	b.get("/deleted?search=invoice").press("Restore all 225 found").sees("Restored: 225 messages, to INBOX.")
+	b.get("/deleted").sees("INBOX 225").misses("invoice")
 	second := *b
 	b.press("Restore all").sees("Restored: 225 messages, to INBOX.", "There is no deleted mail")
 	second.press("Restore all").sees("Restored: 225 messages")

@@ -36,18 +36,20 @@ func (v *request) reconnectDetails() (string, error) {
 
 func (v *request) lockUser() (string, error) {
 	_, err := v.do(admin.LockUser{User: v.field("user")})
+	v.warnOfForwardings(v.field("user"))
 	return "The user is locked." + v.lockNote(v.field("user")), err
 }
 
 func (v *request) disableUser() (string, error) {
 	err := v.change(admin.SetDisabled{User: v.field("user"), Disabled: true})
+	v.warnOfForwardings(v.field("user"))
 	return "The user is disabled." + v.lockNote(v.field("user")), err
 }
 
 // lockNote returns sentences on the access that a locked or disabled user keeps, or "".
 func (v *request) lockNote(user string) string {
 	route, _ := v.do(admin.GetLoginRoute{User: user}) // it fails only for an invalid name
-	return sentences(user, append([]string{route.BackendNote(user)}, route.OtherAccessNotes(user)...)) + v.forwardingNote(user)
+	return sentences(user, append([]string{route.BackendNote(user)}, route.OtherAccessNotes(user)...))
 }
 
 // remainingAccessNote returns sentences on the access that ending a user's connections leaves, or "".

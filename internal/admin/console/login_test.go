@@ -266,12 +266,12 @@ func TestLoginTimes(t *testing.T) {
 }
 
 func TestNotice(t *testing.T) {
-	for _, n := range []notice{{}, {"Ended: 1 connection.", false}, {"„größer“ is not a size.", true}} {
+	for _, n := range []notice{{}, {Text: "Ended: 1 connection.", forwarder: "a~ü"}, {Text: "„größer“ is not a size.", Wrong: true}} {
 		if got := parseNotice(n.String()); got != n {
 			t.Errorf("%+v, want %+v", got, n)
 		}
 	}
-	if long := (notice{strings.Repeat("ü", 3000), true}).String(); len(long) > 3000 {
+	if long := (notice{Text: strings.Repeat("ü", 3000), Wrong: true}).String(); len(long) > 3000 {
 		t.Errorf("a notice has %d bytes", len(long))
 	}
 	if got := parseNotice("<b>"); got != (notice{}) {

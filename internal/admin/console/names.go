@@ -77,13 +77,19 @@ func (v *request) invalidName(field, typed string, err error) error {
 	return invalid(field, "“"+typed+"”: "+reason)
 }
 
-// nameSearch returns a function that reports whether a name contains all words of a text. It ignores case,
-// accents, apostrophes and commas. Of "Name <address>", only the address counts.
-func nameSearch(text string) func(name string) bool {
-	words := strings.Fields(strings.ReplaceAll(searchForm(addressIn(text)), ",", " "))
-	return func(name string) bool {
-		name = searchForm(name)
-		return !slices.ContainsFunc(words, func(word string) bool { return !strings.Contains(name, word) })
+// nameSearch is wordSearch for names. Of "Name <address>", only the address counts.
+func nameSearch(text string) func(name string) bool { return wordSearch(addressIn(text)) }
+
+// wordSearch returns a function that reports whether a text contains all words of a search, in any order.
+// It ignores case, accents, apostrophes and commas.
+func wordSearch(search string) func(text string) bool {
+	words := strings.Fields(strings.ReplaceAll(searchForm(search), ",", " "))
+	return func(text string) bool {
+		if len(words) == 0 {
+			return true
+		}
+		text = searchForm(text)
+		return !slices.ContainsFunc(words, func(word string) bool { return !strings.Contains(text, word) })
 	}
 }
 

@@ -9,12 +9,17 @@ import (
 type notice struct {
 	Text  string
 	Wrong bool // the change failed
+	// forwarder is the user whose forwardings the page warns of, if there are any.
+	forwarder string
 }
 
 // maxNotice is the largest length of a notice in bytes. Browsers accept cookies of 4 KiB.
 const maxNotice = 2000
 
-const wrongNotice = "wrong."
+const (
+	wrongNotice   = "wrong."
+	forwarderMark = "~"
+)
 
 // String returns the notice as the value of a cookie.
 func (n notice) String() string {
@@ -23,6 +28,9 @@ func (n notice) String() string {
 		text = strings.ToValidUTF8(text[:maxNotice], "") + "…"
 	}
 	text = base64.RawURLEncoding.EncodeToString([]byte(text))
+	if n.forwarder != "" {
+		text += forwarderMark + base64.RawURLEncoding.EncodeToString([]byte(n.forwarder))
+	}
 	if n.Wrong {
 		text = wrongNotice + text
 	}
@@ -32,9 +40,11 @@ func (n notice) String() string {
 // parseNotice parses the result of String. A damaged notice is empty.
 func parseNotice(value string) notice {
 	value, wrong := strings.CutPrefix(value, wrongNotice)
-	text, err := base64.RawURLEncoding.DecodeString(value)
-	if err != nil {
+	value, encodedName, _ := strings.Cut(value, forwarderMark)
+	text, textErr := base64.RawURLEncoding.DecodeString(value)
+	name, nameErr := base64.RawURLEncoding.DecodeString(encodedName)
+	if textErr != nil || nameErr != nil {
 		return notice{}
 	}
-	return notice{string(text), wrong}
+	return notice{Text: string(text), Wrong: wrong, forwarder: string(name)}
 }

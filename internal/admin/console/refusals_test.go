@@ -17,13 +17,13 @@ func TestRefusals(t *testing.T) {
 	s.clients.refusals = []auth.Refusal{
 		{User: "Lovelace@example.org", Address: address, Reason: "wrong-password", Count: 3, Last: now.Add(-time.Minute), Node: "n2"},
 		{User: ada, Reason: "throttled", Count: 1, Last: now, Node: "n1"},
-		{User: "<i>aba</i>@example.org", Address: address, Reason: "unknown-user", Count: 7, Last: now},
+		{User: "<i>aba</i>@example.org", Address: address, Protocol: "pop3", Reason: "unknown-user", Count: 7, Last: now},
 	}
 	s.clients.lockouts = []auth.Lockout{{Wait: 90 * time.Second, Node: "n1"}, {Address: netip.PrefixFrom(address, 32), Wait: 5 * time.Second}}
 	b := newBrowser(t, s).logIn(root, rootPassword).get("/user?name=" + ada).misses("aba")
 	b.sees("After wrong passwords, logins from new addresses on n1 have to wait for 1 minute.", "logins from 192.0.2.7 have to wait for 5 seconds.",
 		"login throttled after too many wrong passwords", "login wrong password")
-	b.get("/users?search=aba").sees("No name has", "<i>aba</i>@example.org unknown user 192.0.2.7").misses("Lovelace")
+	b.get("/users?search=aba").sees("No name has", "<i>aba</i>@example.org pop3 unknown user 192.0.2.7").misses("Lovelace")
 	b.get("/user?name=" + root).sees("has been refused recently").misses("Lovelace")
 
 	for _, c := range []struct {

@@ -99,5 +99,6 @@ func (v *request) restoreUser() (string, error) {
 	case u.Locked:
 		text += " The user is still locked: mail arrives, but nobody can log in."
 	}
-	return text + v.takenAliases(taken) + v.forwardingNote(u.Name), nil
+	v.warnOfForwardings(u.Name)
+	return text + v.takenAliases(taken), nil
 }

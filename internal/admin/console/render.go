@@ -18,6 +18,7 @@ import (
 
 	"github.com/starling-mail/starling/internal/admin"
 	"github.com/starling-mail/starling/internal/base/display"
+	"github.com/starling-mail/starling/internal/filters"
 	"github.com/starling-mail/starling/internal/status"
 	"github.com/starling-mail/starling/mailbox"
 	"github.com/starling-mail/starling/quota"
@@ -37,10 +38,11 @@ type view struct {
 	Form  string // identifies the forms of this page, see Server.once
 	// Return is set in the response to a form. It is the path of the page that takes the place of this
 	// one in the browser's history, so that Back does not offer to send the form again.
-	Return string
-	Notice notice
-	Data   any
-	Now    time.Time
+	Return  string
+	Notice  notice
+	Warning forwardingWarning
+	Data    any
+	Now     time.Time
 
 	refused refusedForm
 }
@@ -110,6 +112,8 @@ var functions = template.FuncMap{
 	"manual":      manualPage,
 	"shell":       display.ShellWord,
 	"change":      changeName,
+	"anyAddress":  func(address string) bool { return address == filters.AnyAddress },
+	"program":     programName,
 	"allowed":     allowedProtocols,
 	"seconds":     func(n float64) string { return ago(time.Duration(n * float64(time.Second))) },
 	"enumerate":   display.Enumerate,

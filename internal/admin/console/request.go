@@ -1,6 +1,7 @@
 package console
 
 import (
+	"cmp"
 	"crypto/rand"
 	"errors"
 	"maps"
@@ -23,6 +24,8 @@ type request struct {
 	live    bool        // the script asks for new values; the user does nothing
 	notice  notice      // for a page that is sent without a redirect
 	refused refusedForm // likewise
+	// forwarder is the user whose forwardings the next page warns of, with or without a redirect.
+	forwarder string
 }
 
 func (s *Server) newRequest(w http.ResponseWriter, r *http.Request, c client, n login) *request {
@@ -193,12 +196,14 @@ func (v *request) send(status int, page, title string, data any) error {
 		setCookie(v.w, v.client, noticeCookie, "")
 		out.Notice = parseNotice(stored)
 	}
+	out.Warning = v.forwardingWarning(cmp.Or(v.forwarder, out.Notice.forwarder))
 	v.render(v.w, status, page, out)
 	return nil
 }
 
 // back shows a notice on the page with this path.
 func (v *request) back(path string, text notice) error {
+	text.forwarder = v.forwarder
 	setCookie(v.w, v.client, noticeCookie, text.String())
 	http.Redirect(v.w, v.r, path, http.StatusSeeOther)
 	return nil

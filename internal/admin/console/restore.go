@@ -4,7 +4,6 @@ import (
 	"cmp"
 	"errors"
 	"maps"
-	"net/url"
 	"slices"
 	"strconv"
 	"strings"
@@ -16,8 +15,10 @@ import (
 	"github.com/starling-mail/starling/mailbox"
 )
 
-// deletedPath returns the path of the page with a user's deleted mail.
-func deletedPath(user string) string { return "/deleted?" + url.Values{"name": {user}}.Encode() }
+// deletedPathOfForm returns the path of the page that has sent a form, with its search and page number.
+func (v *request) deletedPathOfForm() string {
+	return v.pathWith("/deleted", "name", "search", "copies", "page")
+}
 
 // restore restores the chosen messages, those of a folder, or all that a search finds. It needs no
 // confirmation, because the user can delete them again.
@@ -63,7 +64,7 @@ func (v *request) restore() error {
 		}
 		text += " The others could not be restored. " + reason
 	}
-	return v.back(deletedPath(user.Name), notice{Text: text, Wrong: result.failed != nil})
+	return v.back(v.deletedPathOfForm(), notice{Text: text, Wrong: result.failed != nil})
 }
 
 var errNoMessage = refuse(mailbox.Cannot, "the form refers to a message that does not exist")

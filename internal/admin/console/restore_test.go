@@ -3,6 +3,7 @@ package console
 import (
 	"fmt"
 	"maps"
+	"net/url"
 	"slices"
 	"testing"
 	"time"
@@ -224,3 +225,6 @@ func TestSubfolderOfNewFolder(t *testing.T) {
 		t.Errorf("got %+v", rows)
 	}
 }
+
+// deletedPath returns the path of the page with a user's deleted mail.
+func deletedPath(user string) string { return "/deleted?" + url.Values{"name": {user}}.Encode() }

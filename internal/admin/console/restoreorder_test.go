@@ -129,6 +129,17 @@ func TestDeletedMailHasPagesAndIgnoresAccents(t *testing.T) {
 	if forms := b.get(deletedPath(ada) + "&page=2").sees("Page 2 of 2").restoreForms(rand.New(rand.NewPCG(0, 0))); len(forms) != 2 {
 		t.Errorf("the second page has %d forms", len(forms))
 	}
-	b.get(deletedPath(ada) + "&search=koln").sees("Köln").press("Restore all 1 found")
+	b.get(deletedPath(ada) + "&search=koln+grusse").sees("Köln").press("Restore all 1 found").sees("No listed message")
 	s.hasMail(t, map[string]int{"INBOX": 1})
+}
+
+func TestRestoreKeepsSearchAndPage(t *testing.T) {
+	s, b := newKeepingSite(t)
+	subjects := []string{"other"}
+	for i := range maxRows + 2 {
+		subjects = append(subjects, fmt.Sprint("mail ", i))
+	}
+	s.deleteMail(t, subjects...)
+	b.get(deletedPath(ada) + "&search=mail&page=2").sees("202 messages")
+	b.press("Restore the chosen messages").sees("Restored: 1 message", "201 messages", "Page 2 of 2")
 }

@@ -10,7 +10,6 @@ import (
 	"golang.org/x/sync/errgroup"
 
 	"github.com/starling-mail/starling/internal/admin"
-	"github.com/starling-mail/starling/internal/filters"
 	"github.com/starling-mail/starling/internal/mailstore"
 	"github.com/starling-mail/starling/mailbox"
 )
@@ -22,12 +21,12 @@ type userPage struct {
 	Problems    []string // sentences
 
 	// Local says that the store has the user. Only then the remaining fields are set.
-	Local       bool
-	User        mailbox.User
-	Self        bool
-	Quota       userQuota
-	Mailboxes   []mailstore.Info
-	Forwardings filters.Forwardings
+	Local      bool
+	User       mailbox.User
+	Self       bool
+	Quota      userQuota
+	Mailboxes  []mailstore.Info
+	Forwarding forwardingSection
 }
 
 // Since returns the age of a time in the report.
@@ -120,7 +119,7 @@ func (v *request) addLocalUser(page *userPage, name string) error {
 	if err != nil {
 		return err
 	}
-	page.Forwardings, err = v.do(admin.GetForwardings{User: u.Name})
+	page.Forwarding, err = v.forwardingSection(u, false)
 	if err != nil {
 		return err
 	}

@@ -12,6 +12,7 @@ import (
 	"strconv"
 
 	"github.com/starling-mail/starling/internal/admin"
+	"github.com/starling-mail/starling/internal/filters"
 	"github.com/starling-mail/starling/mailbox"
 )
 
@@ -27,6 +28,8 @@ var settings = []string{"password", "password_hash", "aliases", "storage_limit",
 // accountFields are the fields of all requests about accounts.
 type accountFields struct {
 	admin.Settings
+	filters.Vacation
+	filters.Forwarding
 	Name      string   `json:"name"`
 	Protocols []string `json:"protocols"`
 	From      []string `json:"from"`

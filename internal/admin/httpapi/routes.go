@@ -48,6 +48,18 @@ var routes = map[string]map[string]operation{
 	"/v1/users/{user}/app-passwords/{name}": {
 		http.MethodDelete: accountChange("user app-password revoke", revokeAppPassword),
 	},
+	"/v1/users/{user}/forwardings": {
+		http.MethodGet:    {command: "sieve list", run: getForwardings, accounts: true},
+		http.MethodDelete: accountChange("sieve stop", stopForwardings),
+	},
+	"/v1/users/{user}/vacation": {
+		http.MethodPut:    accountChange("user vacation", setVacation, "subject", "text", "start", "end"),
+		http.MethodDelete: accountChange("user vacation", endVacation),
+	},
+	"/v1/users/{user}/forward": {
+		http.MethodPut:    accountChange("user forward", setForwarding, "to", "no_copy"),
+		http.MethodDelete: accountChange("user forward", endForwarding),
+	},
 	"/v1/users/{user}/server": {
 		http.MethodGet:    {command: "upstream map", run: getServer},
 		http.MethodPut:    {command: "upstream move", run: move, hasTarget: true},

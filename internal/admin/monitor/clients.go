@@ -70,6 +70,9 @@ func collectLMTP(e emitter, s lmtp.Stats) {
 	e.counter("lmtp_recipients_total", recipients, s.Delivered, "result", "delivered")
 	e.counter("lmtp_recipients_total", recipients, s.Deferred, "result", "deferred")
 	e.counter("lmtp_recipients_total", recipients, s.Refused, "result", "refused")
+	const failures = "Deliveries at which a Sieve script has failed, by its owner: user, site."
+	e.counter("sieve_failures_total", failures, s.UserFaults, "script", "user")
+	e.counter("sieve_failures_total", failures, s.SiteFaults, "script", "site")
 }
 
 func collectAuth(e emitter, s auth.Stats) {

@@ -35,6 +35,17 @@ func (s *Set) Access(ctx context.Context, user string) error {
 	return err
 }
 
+// Allows reports whether the sources would let a user log in by a protocol, as far as they can tell without the
+// password. They do not decide for a user with a password in the store.
+func (s *Set) Allows(ctx context.Context, user, protocol string) (bool, error) {
+	s.Forget(user)
+	u, err := s.For(auth.Credentials{Protocol: protocol}).User(ctx, user)
+	if mailbox.KindOf(err) == mailbox.NonExistent {
+		return false, nil
+	}
+	return err == nil && !u.Disabled, err
+}
+
 // An answerTally sums up the answers to a lookup without a password.
 type answerTally struct {
 	served bool // a source is responsible for the name

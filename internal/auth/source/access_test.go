@@ -33,6 +33,10 @@ func TestAccess(t *testing.T) {
 		if err != nil || u.Disabled != (want != nil) {
 			t.Errorf("%s: disabled is %t, %v", name, u.Disabled, err)
 		}
+		isAllowed, err := set.Allows(t.Context(), name+"@example.org", auth.ProtocolSieve)
+		if err != nil || isAllowed != (want == nil) {
+			t.Errorf("%s: allowed is %t, %v", name, isAllowed, err)
+		}
 	}
 	one, all := source.Access(t.Context(), "gone@example.org"), set.Access(t.Context(), "gone@example.org")
 	if !errors.Is(one, ErrUnknown) || mailbox.KindOf(all) != mailbox.NonExistent {

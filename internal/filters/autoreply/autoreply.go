@@ -19,10 +19,12 @@ type Delivery struct {
 	Header []byte
 	Sender string // of the envelope; it has no control characters
 	// Own has the addresses of the user, the preferred one first. There is at least one.
-	Own        []string
-	Separators string // between the user and the detail of an address
-	Hostname   string
-	Now        time.Time
+	Own []string
+	// ForeignAlias is an address of the user that only the MTA knows, or "". A vacation reply may come from it.
+	ForeignAlias string
+	Separators   string // between the user and the detail of an address
+	Hostname     string
+	Now          time.Time
 }
 
 // The local parts of programs (RFC 5230 §4.6, RFC 3834 §2).
@@ -34,10 +36,25 @@ var (
 // listFields are those of RFC 2369 and RFC 2919.
 var listFields = []string{"List-Id", "List-Help", "List-Subscribe", "List-Unsubscribe", "List-Post", "List-Owner", "List-Archive"}
 
-// checkPersonal returns an error if a program or a list has sent the mail.
-func (d Delivery) checkPersonal() error {
+// checkNoLoop returns an error if the mail may itself be an automatic answer.
+func (d Delivery) checkNoLoop() error {
 	if d.Sender == "" {
 		return errors.New("the sender is empty")
+	}
+	for _, value := range message.FieldValues(d.Header, "Auto-Submitted") {
+		words := keywords(value)
+		if len(words) == 0 || words[0] != "no" {
+			return errors.New("the mail has Auto-Submitted")
+		}
+	}
+	return nil
+}
+
+// checkPersonal returns an error if a program or a list has sent the mail.
+func (d Delivery) checkPersonal() error {
+	err := d.checkNoLoop()
+	if err != nil {
+		return err
 	}
 	if isProgram(d.Sender) {
 		return errors.New("the sender is a program")
@@ -45,12 +62,6 @@ func (d Delivery) checkPersonal() error {
 	for _, name := range listFields {
 		if len(message.FieldValues(d.Header, name)) > 0 {
 			return fmt.Errorf("the mail has %s", name)
-		}
-	}
-	for _, value := range message.FieldValues(d.Header, "Auto-Submitted") {
-		words := keywords(value)
-		if len(words) == 0 || words[0] != "no" {
-			return errors.New("the mail has Auto-Submitted")
 		}
 	}
 	if d.hasKeyword("Precedence", "bulk", "list", "junk", "auto_reply") {
@@ -94,10 +105,10 @@ func (d Delivery) find(list []string, address string) string {
 	return ""
 }
 
-// from returns the script's :from if that is an address of the user, or else the fallback.
-func (d Delivery) from(requested, fallback string) *mail.Address {
+// from returns the script's :from if that is one of the allowed addresses, or else the fallback.
+func (d Delivery) from(requested string, allowed []string, fallback string) *mail.Address {
 	parsed, err := mail.ParseAddress(requested)
-	if err != nil || d.find(d.Own, parsed.Address) == "" || parsed.Address != oneLine(parsed.Address, maxAddress) {
+	if err != nil || d.find(allowed, parsed.Address) == "" || parsed.Address != oneLine(parsed.Address, maxAddress) {
 		return &mail.Address{Address: fallback}
 	}
 	return &mail.Address{Name: oneLine(parsed.Name, maxName), Address: parsed.Address}

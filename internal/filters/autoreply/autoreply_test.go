@@ -68,14 +68,14 @@ func TestWhichMailIsAnswered(t *testing.T) {
 		{"old@example.com", toAnn, false, true},
 		{"carol", toAnn, false, true},
 		{"", toAnn, false, false},
-		{"MAILER-DAEMON", toAnn, false, false},
-		{"no-reply@example.net", toAnn, false, false},
-		{"owner-talk@example.net", toAnn, false, false},
-		{"talk-bounces+ann=example.org@example.net", toAnn, false, false},
-		{carol, toAnn + "list-id: <talk.example.net>\r\n", false, false},
+		{"MAILER-DAEMON", toAnn, false, true},
+		{"no-reply@example.net", toAnn, false, true},
+		{"owner-talk@example.net", toAnn, false, true},
+		{"talk-bounces+ann=example.org@example.net", toAnn, false, true},
+		{carol, toAnn + "list-id: <talk.example.net>\r\n", false, true},
 		{carol, toAnn + "Auto-Submitted: no\r\nAuto-Submitted: notice\r\n", false, false},
-		{carol, toAnn + "Precedence: Bulk\r\n", false, false},
-		{carol, toAnn + "X-Auto-Response-Suppress: DR,OOF\r\n", false, false},
+		{carol, toAnn + "Precedence: Bulk\r\n", false, true},
+		{carol, toAnn + "X-Auto-Response-Suppress: DR,OOF\r\n", false, true},
 	} {
 		d := arrived(c.sender, c.header)
 		_, noReply := Vacation(d, &sieve.Vacation{Addresses: []string{"old@example.com"}})
@@ -105,6 +105,25 @@ func TestVacation(t *testing.T) {
 	body, err := io.ReadAll(quotedprintable.NewReader(m.Body))
 	if subject := subjectOf(t, m); err != nil || subject != "Auto: Grüße" || string(body) != "Bin weg.\r\nGrüße" {
 		t.Errorf("%q, %q, %v", subject, body, err)
+	}
+}
+
+// Some editors of scripts encode the subject. A user who types such characters into the settings means them.
+func TestEncodedSubject(t *testing.T) {
+	const encoded = "=?utf-8?q?Gr=C3=BC=C3=9Fe?="
+	for _, c := range []struct {
+		source        sieve.Source
+		subject, want string
+	}{
+		{sieve.UserScript, encoded, "Grüße"},
+		{sieve.UserScript, "=?utf-8?q?a=0D=0ABcc:_eve@example.com?=", "a  Bcc: eve@example.com"},
+		{sieve.UserSettings, encoded, encoded},
+	} {
+		text, err := Vacation(arrived("carol@example.net", toAnn), &sieve.Vacation{Subject: c.subject, Origin: sieve.Origin{Source: c.source}})
+		m := parse(t, text, err)
+		if got := subjectOf(t, m); !slices.Equal(strings.Fields(got), strings.Fields(c.want)) || m.Header.Get("Bcc") != "" {
+			t.Errorf("%+v: got %q", c, got)
+		}
 	}
 }
 
@@ -165,7 +184,7 @@ func FuzzTextStaysText(f *testing.F) {
 		d := arrived("carol@example.net", toAnn)
 		plain, err := Vacation(d, &sieve.Vacation{})
 		want := fields(parse(t, plain, err))
-		reply, err := Vacation(d, &sieve.Vacation{Subject: "x" + text, From: text, Text: text})
+		reply, err := Vacation(d, &sieve.Vacation{Subject: "x" + text, From: text, Text: text, Origin: sieve.Origin{Source: sieve.UserSettings}})
 		m := parse(t, reply, err)
 		if got := fields(m); !slices.Equal(got, want) {
 			t.Errorf("fields %q, want %q", got, want)

@@ -15,12 +15,12 @@ const (
 
 // Notification returns the mail for the recipients of n. Its error says why the mail causes none.
 func Notification(d Delivery, n sieve.Notification) ([]byte, error) {
-	err := d.checkPersonal() // RFC 5436 §2.7
+	err := d.checkNoLoop() // RFC 5436 §2.7
 	if err != nil {
 		return nil, err
 	}
 	var w writer
-	w.begin(d, d.from(n.From, d.Own[0]))
+	w.begin(d, d.from(n.From, d.Own, d.Own[0]))
 	w.addresses("To", n.To)
 	w.addresses("Cc", n.Cc)
 	w.subject(cmp.Or(n.Subject, d.subject(), "(no subject)"))

@@ -33,23 +33,45 @@ func Vacation(d Delivery, v *sieve.Vacation) ([]byte, error) {
 	if !strings.Contains(d.Sender, "@") || len(d.Sender) > maxAddress {
 		return nil, errors.New("the sender is no complete address")
 	}
-	named := d.namedRecipient(known)
+	named := d.namedRecipient(recipientFields, known)
 	if named == "" {
 		return nil, errors.New("the header does not name the user")
 	}
 
 	var w writer
-	w.begin(d, d.from(v.From, cmp.Or(d.find(d.Own, named), d.Own[0])))
+	senders := d.Own
+	if d.ForeignAlias != "" {
+		senders = append(slices.Clip(senders), d.ForeignAlias)
+	}
+	w.begin(d, d.from(v.From, senders, cmp.Or(d.find(d.Own, named), d.Own[0])))
 	w.field("To", (&mail.Address{Address: d.Sender}).String())
-	w.subject(cmp.Or(v.Subject, "Auto: "+cmp.Or(d.subject(), "(no subject)"))) // RFC 5230 §5.3
+	w.subject(cmp.Or(replySubject(v), "Auto: "+cmp.Or(d.subject(), "(no subject)"))) // RFC 5230 §5.3
 	w.references(d)
 	w.field("Auto-Submitted", "auto-replied") // RFC 3834 §3.1.7
 	return w.finish(v.Text, v.MIME), nil
 }
 
-// namedRecipient returns the first of the known addresses that the header names, or "".
-func (d Delivery) namedRecipient(known []string) string {
-	for _, name := range recipientFields {
+// replySubject decodes the subject of a script, because editors such as Horde write it as encoded words.
+func replySubject(v *sieve.Vacation) string {
+	if v.Origin.Source == sieve.UserSettings { // a user has typed it
+		return v.Subject
+	}
+	return message.DecodeHeader(v.Subject)
+}
+
+// UnknownSender returns the address in :from if it is not among d.Own, but the mail's To or Cc has it. Otherwise it
+// returns "". The caller may allow it by ForeignAlias.
+func UnknownSender(d Delivery, v *sieve.Vacation) string {
+	parsed, err := mail.ParseAddress(v.From)
+	if err != nil || d.find(d.Own, parsed.Address) != "" {
+		return ""
+	}
+	return d.namedRecipient([]string{"To", "Cc"}, []string{parsed.Address})
+}
+
+// namedRecipient returns the first of the known addresses that these fields name, or "".
+func (d Delivery) namedRecipient(fields, known []string) string {
+	for _, name := range fields {
 		for _, value := range message.FieldValues(d.Header, name) {
 			for _, a := range message.ParseAddresses(value) {
 				found := d.find(known, string(a.Mailbox)+"@"+string(a.Host))

@@ -43,8 +43,8 @@ func (s *Session) capability(context.Context, []string) error {
 }
 
 // checkScript implements RFC 5804 §2.12.
-func (s *Session) checkScript(_ context.Context, args []string) error {
-	return filters.CheckScript(args[0], s.Editor.CanSend)
+func (s *Session) checkScript(ctx context.Context, args []string) error {
+	return s.Editor.Check(ctx, args[0])
 }
 
 // haveSpace implements RFC 5804 §2.5.

@@ -51,9 +51,6 @@ func (s *Session) statusOf(command string, err error) status {
 	return status{result: "NO", code: "TRYLATER", text: "The scripts are not available now, try again later"}
 }
 
-// maxRedirects is the number of addresses to which package sieve lets one mail be redirected.
-const maxRedirects = 4
-
 // sendingExtensions can do nothing without an MTA.
 var sendingExtensions = []string{"enotify", "vacation", "vacation-seconds"}
 
@@ -68,7 +65,7 @@ func Capabilities(canSend bool) []string {
 	redirects := 0
 	if canSend {
 		lines = append(lines, capability("NOTIFY", strings.Join(sieve.NotifyMethods, " ")))
-		redirects = maxRedirects
+		redirects = sieve.MaxRecipients
 	}
 	return append(lines, capability("MAXREDIRECTS", strconv.Itoa(redirects)), capability("VERSION", "1.0"))
 }

@@ -24,12 +24,17 @@ const annotationSize = 16 << 10
 
 // A store has the annotations of one account.
 type store struct {
-	annotations []mailbox.Annotation
-	err         error
+	mailstore.Entries // nil: the account has no entry that could be changed
+	annotations       []mailbox.Annotation
+	err               error
 }
 
 func (s *store) Annotations(context.Context, mailbox.AccountID) ([]mailbox.Annotation, error) {
 	return s.annotations, s.err
+}
+
+func (s *store) EntryValue(context.Context, string, mailbox.AccountID, string) ([]byte, error) {
+	return nil, nil
 }
 
 func (s *store) List(context.Context, mailbox.AccountID) ([]mailstore.Info, error) { return nil, nil }
@@ -158,7 +163,7 @@ func TestCapabilities(t *testing.T) {
 				t.Errorf("%q lacks %s", got, want)
 			}
 		}
-		for _, sending := range []string{"vacation", `"NOTIFY" "mailto"`, `"MAXREDIRECTS" "4"`} {
+		for _, sending := range []string{"vacation", `"NOTIFY" "mailto"`, `"MAXREDIRECTS" "32"`} {
 			if strings.Contains(got, sending) != canSend {
 				t.Errorf("with an MTA %v, and %s: %q", canSend, sending, got)
 			}
@@ -169,13 +174,13 @@ func TestCapabilities(t *testing.T) {
 // TestMaxRedirects: the capability has the limit of the interpreter.
 func TestMaxRedirects(t *testing.T) {
 	text := ""
-	for n := 1; n <= maxRedirects+1; n++ {
+	for n := 1; n <= sieve.MaxRecipients+1; n++ {
 		text += fmt.Sprintf(`redirect "user%d@example.com";`, n)
 		script, err := sieve.Compile(text)
 		if err == nil {
 			_, err = script.Run(sieve.Mail{Text: strings.NewReader("")})
 		}
-		if (err != nil) != (n > maxRedirects) {
+		if (err != nil) != (n > sieve.MaxRecipients) {
 			t.Errorf("%d redirects: %v", n, err)
 		}
 	}

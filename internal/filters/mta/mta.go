@@ -60,6 +60,7 @@ type Refusal struct {
 
 // Begin sends an envelope. The caller must close the result. All waiting ends with ctx or the budget.
 func (c *Client) Begin(ctx context.Context, budget *Budget, e Envelope) *Transaction {
+	budget.allowFor(len(e.To))
 	ctx, spent := budget.spend(ctx)
 	defer spent()
 	t := &Transaction{client: c, budget: budget, user: e.User}

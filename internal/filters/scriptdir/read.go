@@ -1,8 +1,8 @@
 // Package scriptdir reads and writes Sieve scripts in the layout of Dovecot.
 //
 // The home of ann@example.org is DIR/example.org/ann, and that of a name without a domain DIR/ann. A
-// home has the scripts as sieve/NAME.sieve, and the link .dovecot.sieve to the active one. The home of
-// an alias is a link to that of its user.
+// home has the scripts as sieve/NAME.sieve, and the link .dovecot.sieve to the active one. Read knows two
+// further places of that link. The home of an alias is a link to that of its user.
 package scriptdir
 
 import (
@@ -31,6 +31,13 @@ const (
 	// maxHomeSize limits the scripts of one home, in bytes. No store.annotation_size is larger.
 	maxHomeSize = 64 << 20
 )
+
+// activeLinks are the places of the link to the active script, in the order in which they count. The second is that
+// of ISPConfig, and the third that of iRedMail.
+var activeLinks = []string{activeLink, ".sieve", filepath.Join(scriptFolder, innerLink+suffix)}
+
+// innerLink is the name of the script whose file may be the link.
+const innerLink = "dovecot"
 
 // A Dir is an open directory of homes. Users can write there, so no link is followed out of it.
 type Dir struct {
@@ -129,13 +136,25 @@ func subdirectories(dir string) ([]Home, error) {
 
 // looksLikeHome tells a home from the directory of a domain, which may have a user named "sieve".
 func looksLikeHome(dir string) bool {
-	if _, err := os.Lstat(filepath.Join(dir, activeLink)); err == nil {
+	if findLink(dir) != "" {
 		return true
 	}
 	entries, _ := os.ReadDir(filepath.Join(dir, scriptFolder)) // a domain has none
 	return slices.ContainsFunc(entries, func(e fs.DirEntry) bool {
-		return strings.HasSuffix(e.Name(), suffix) && e.Name() != activeLink
+		return strings.HasSuffix(e.Name(), suffix) && !slices.Contains(activeLinks, e.Name())
 	})
+}
+
+// findLink returns the path of the first of the activeLinks that a home has, or "".
+func findLink(home string) string {
+	for _, name := range activeLinks {
+		path := filepath.Join(home, name)
+		info, err := os.Lstat(path)
+		if err == nil && !info.IsDir() || errors.Is(err, fs.ErrPermission) { // reading it reports that
+			return path
+		}
+	}
+	return ""
 }
 
 // Scripts are the content of a home.
@@ -144,6 +163,8 @@ type Scripts struct {
 	Active string            // "" or one of the names
 	// Skipped has the paths of scripts that are no regular files, and so are missing from Texts.
 	Skipped []string
+	// Settings is the text of SettingsFile, or "". Read does not set it.
+	Settings string
 }
 
 // Digest identifies the texts, their names, and the active script.
@@ -164,6 +185,7 @@ func (d *Dir) Read(home Home) (Scripts, error) {
 	if err != nil && !errors.Is(err, fs.ErrNotExist) {
 		return Scripts{}, err
 	}
+	link := findLink(home.Path)
 	size := 0
 	for _, entry := range entries {
 		name, isScript := strings.CutSuffix(entry.Name(), suffix)
@@ -172,7 +194,9 @@ func (d *Dir) Read(home Home) (Scripts, error) {
 		}
 		path := filepath.Join(folder, entry.Name())
 		if !entry.Type().IsRegular() {
-			s.Skipped = append(s.Skipped, path)
+			if path != link {
+				s.Skipped = append(s.Skipped, path)
+			}
 			continue
 		}
 		s.Texts[name], err = d.readScript(path)
@@ -184,13 +208,15 @@ func (d *Dir) Read(home Home) (Scripts, error) {
 			return Scripts{}, fmt.Errorf("the scripts in %s take more space than store.annotation_size allows", folder)
 		}
 	}
-	err = d.findActive(home, &s)
+	if link == "" {
+		return s, nil
+	}
+	err = d.findActive(home, link, &s)
 	return s, err
 }
 
 // findActive sets s.Active.
-func (d *Dir) findActive(home Home, s *Scripts) error {
-	link := filepath.Join(home.Path, activeLink)
+func (d *Dir) findActive(home Home, link string, s *Scripts) error {
 	target, err := os.Stat(link)
 	if errors.Is(err, fs.ErrNotExist) {
 		return checkDangling(link, *s)
@@ -198,7 +224,8 @@ func (d *Dir) findActive(home Home, s *Scripts) error {
 	if err != nil {
 		return err
 	}
-	if info, err := os.Lstat(link); err == nil && info.Mode().IsRegular() {
+	isInFolder := filepath.Dir(link) == filepath.Join(home.Path, scriptFolder) // a file there is read already
+	if info, err := os.Lstat(link); err == nil && info.Mode().IsRegular() && !isInFolder {
 		return d.addPlainActive(link, s)
 	}
 	resolved, err := filepath.EvalSymlinks(link)

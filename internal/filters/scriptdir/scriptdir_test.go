@@ -181,3 +181,36 @@ func TestWriteThenRead(t *testing.T) {
 		t.Error("a directory with homes is used again")
 	}
 }
+
+func TestPlacesOfTheActiveLink(t *testing.T) {
+	const dotDovecot, dotSieve, inner = ".dovecot.sieve", ".sieve", "sieve/dovecot.sieve"
+	for _, c := range []struct {
+		links  map[string]string
+		active string
+	}{
+		{map[string]string{dotDovecot: "sieve/a.sieve", dotSieve: "sieve/b.sieve"}, "a"},
+		{map[string]string{dotSieve: "sieve/b.sieve", inner: "a.sieve"}, "b"},
+		{map[string]string{inner: "a.sieve"}, "a"},
+		{nil, ""},
+	} {
+		files := map[string]string{"a.org/ann/sieve/a.sieve": "", "a.org/ann/sieve/b.sieve": ""}
+		for link, target := range c.links {
+			files["a.org/ann/"+link] = "-> " + target
+		}
+		got := readAll(t, filepath.Join(makeTree(t, files), "scripts"))["ann@a.org"]
+		if !strings.HasPrefix(got, "map[a: b:] active="+c.active+" ") {
+			t.Errorf("%v: got %q", c.links, got)
+		}
+	}
+}
+
+func TestInactiveScriptNamedDovecotStaysInactive(t *testing.T) {
+	path := filepath.Join(t.TempDir(), "scripts")
+	w, err := Create(path)
+	must(t, err)
+	must(t, w.Write("ann@a.org", nil, Scripts{Texts: map[string]string{"dovecot": "x"}, Settings: "keep;"}))
+	must(t, w.Close())
+	if got := readAll(t, path)["ann@a.org"]; got != "map[dovecot:x] active= skipped=0 link=false" {
+		t.Errorf("got %q", got)
+	}
+}

@@ -12,6 +12,9 @@ import (
 	"github.com/starling-mail/starling/internal/base/atomicfile"
 )
 
+// SettingsFile has the vacation reply and the forwarding of a home, as a script.
+const SettingsFile = "settings.sieve"
+
 // A Writer fills a directory that only its owner can read.
 type Writer struct{ root *os.Root }
 
@@ -58,6 +61,9 @@ func (w *Writer) Write(user string, aliases []string, s Scripts) error {
 		return err
 	}
 	var errs []error
+	if s.Settings != "" {
+		errs = append(errs, w.root.WriteFile(filepath.Join(home, SettingsFile), []byte(s.Settings), 0o600))
+	}
 	for _, name := range slices.Sorted(maps.Keys(s.Texts)) {
 		file := filepath.Join(scriptFolder, name+suffix)
 		err := w.root.WriteFile(filepath.Join(home, file), []byte(s.Texts[name]), 0o600)
@@ -65,6 +71,9 @@ func (w *Writer) Write(user string, aliases []string, s Scripts) error {
 			err = w.root.Symlink(file, filepath.Join(home, activeLink))
 		}
 		errs = append(errs, err)
+	}
+	if _, looksActive := s.Texts[innerLink]; looksActive && s.Active == "" { // a link to nothing comes first
+		errs = append(errs, w.root.Symlink("none", filepath.Join(home, activeLink)))
 	}
 	for _, alias := range aliases {
 		if link, ok := homePath(alias); ok {

@@ -28,11 +28,9 @@ const DefaultAnnotationSize = defaults.StoreAnnotationSize
 var ErrAnnotationSize = errors.New("see store.annotation_size")
 
 // FormatAnnotations returns the annotations of an account as the text that stores save. An
-// empty list is an empty text. The filter's digest comes first, for ParseFilterDigest.
+// empty list is an empty text. The filter's digests come first, for ParseFilterDigest.
 func FormatAnnotations(list []mailbox.Annotation) (string, error) {
-	if i := slices.IndexFunc(list, isFilterDigest); i > 0 {
-		list = slices.Concat(list[i:i+1], list[:i], list[i+1:])
-	}
+	list = digestsFirst(list)
 	stored := make([]annotation, len(list))
 	for i, a := range list {
 		stored[i] = annotation{Name: a.Name, Value: a.Value}

@@ -110,6 +110,20 @@ addEventListener('click', (event) => {
   if (event.detail > 0) event.target.closest('summary')?.blur();
 });
 
+// offerWholePage shows the check box that selects all messages, which needs this script.
+function offerWholePage(paragraph) {
+  const all = paragraph.querySelector('input');
+  const boxes = [...all.form.querySelectorAll('input[name=message]')];
+  all.form.addEventListener('change', (event) => {
+    if (event.target === all) {
+      for (const box of boxes) box.checked = all.checked;
+    }
+    all.checked = boxes.every((box) => box.checked);
+    all.indeterminate = !all.checked && boxes.some((box) => box.checked);
+  });
+  paragraph.hidden = false;
+}
+
 let sent = -Infinity;
 addEventListener('submit', (event) => { // a double click sends a form only once
   if (event.timeStamp - sent < 1000) event.preventDefault();
@@ -120,6 +134,7 @@ addEventListener('submit', (event) => { // a double click sends a form only once
 if (document.body.dataset.return) history.replaceState(null, '', document.body.dataset.return);
 
 showLocalTimes(document);
+document.querySelectorAll('#whole-page').forEach(offerWholePage);
 if (document.getElementById('live')) {
   setTimeout(keepUpdating, minPause);
   setInterval(checkAge, 500);
