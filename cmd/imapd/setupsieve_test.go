@@ -15,7 +15,7 @@ import (
 // TestSetupSieve: --sieve writes the listeners and the spam rule, and keeps the administrator's changes.
 func TestSetupSieve(t *testing.T) {
 	dir := t.TempDir()
-	file, rules := filepath.Join(dir, "config.toml"), filepath.Join(dir, "before.sieve")
+	file, rules := filepath.Join(dir, "config.toml"), filepath.Join(dir, "after.sieve")
 	setup := func(flags ...string) string {
 		t.Helper()
 		args := append([]string{"setup", "mail.example.org", "-c", file, "--data", filepath.Join(dir, "data")}, flags...)
@@ -38,8 +38,13 @@ func TestSetupSieve(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	if c.Sieve.Before != rules || c.Sieve.SMTP != "127.0.0.1:25" {
+	if c.Sieve.After != rules || c.Sieve.Before != "" {
 		t.Errorf("[sieve] is %+v", c.Sieve)
+	}
+	for _, want := range []string{c.Sieve.SMTP + " inet ", "unverified_recipient_defer_code=250", "X-Sieve-Redirected-From"} {
+		if !strings.Contains(out, want) {
+			t.Errorf("the steps lack %q", want)
+		}
 	}
 	for _, protocol := range []string{config.ProtocolManageSieve, config.ProtocolPOP3, config.ProtocolPOP3S} {
 		if !slices.ContainsFunc(c.Listen, func(l config.Listen) bool { return l.Protocol == protocol }) {
@@ -53,7 +58,7 @@ func TestSetupSieve(t *testing.T) {
 	if _, err := sieve.Compile(string(text)); err != nil {
 		t.Errorf("the spam rule: %v", err)
 	}
-	if inCompose, err := os.ReadFile("../../packaging/compose/imapd/before.sieve"); string(inCompose) != string(text) {
+	if inCompose, err := os.ReadFile("../../packaging/compose/imapd/after.sieve"); string(inCompose) != string(text) {
 		t.Errorf("the rule for Compose differs: %v\n%s", err, inCompose)
 	}
 

@@ -78,7 +78,7 @@ func (s *setup) matchesConfig(file string) bool {
 	if err != nil || len(c.TLS.Certificates) == 0 {
 		return false
 	}
-	if s.Sieve && c.Sieve.Before == "" {
+	if s.Sieve && c.Sieve.Before == "" && c.Sieve.After == "" {
 		return false
 	}
 	if s.Console && c.Console.Listen == "" {

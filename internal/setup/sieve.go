@@ -8,13 +8,13 @@ import (
 	"path/filepath"
 )
 
-// setupSpam is the script that runs before those of the users.
+// setupSpam is the script that runs after those of the users.
 //
 //go:embed templates/setupspam.sieve
 var setupSpam []byte
 
-// SiteRules returns the path that a new configuration has in sieve.before.
-func (s *setup) SiteRules() string { return filepath.Join(filepath.Dir(s.File), "before.sieve") }
+// SiteRules returns the path that a new configuration has in sieve.after.
+func (s *setup) SiteRules() string { return filepath.Join(filepath.Dir(s.File), "after.sieve") }
 
 // writeSiteRules writes the spam rule if the configuration names its file. An existing file stays,
 // because the administrator may have changed it.
@@ -24,7 +24,7 @@ func (s *setup) writeSiteRules() error {
 		return err
 	}
 	file := s.SiteRules()
-	if c.Sieve.Before != file {
+	if c.Sieve.After != file {
 		return nil
 	}
 	err = writeNew(file, setupSpam)

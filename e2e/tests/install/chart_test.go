@@ -298,16 +298,18 @@ spec: {group: %[2]s, scope: Namespaced, names: {plural: %[1]s, kind: %[3]s}, ver
 	}
 }
 
-// TestChartSiteRules: the pods get the value sieve.before as a file, which their configuration names.
+// TestChartSiteRules: the pods get the values sieve.before and sieve.after as files, which their configuration names.
 func TestChartSiteRules(t *testing.T) {
 	t.Parallel()
 	const rules = "# Grüße <&>\r\nif size :over 10M {\n\tdiscard;\n}\n"
-	file := e2e.WriteFile(t, t.TempDir(), "before.sieve", rules)
-	files := render(t, "sieve.smtp = 'postfix:25'\n"+withS3, "--set-file", "sieve.before="+file)["ConfigMap"].Data
-	if files["before.sieve"] != rules {
-		t.Errorf("before.sieve is %q", files["before.sieve"])
+	file := e2e.WriteFile(t, t.TempDir(), "rules.sieve", rules)
+	for key, other := range map[string]string{"before": "after", "after": "before"} {
+		files := render(t, "sieve.smtp = 'postfix:25'\n"+withS3, "--set-file", "sieve."+key+"="+file)["ConfigMap"].Data
+		if files[key+".sieve"] != rules || strings.Contains(files["config.toml"], other+".sieve") {
+			t.Errorf("with sieve.%s, the files are %q", key, files)
+		}
+		e2e.WantOutput(t, files["config.toml"], key+` = "/etc/imapd/`+key+`.sieve"`, `smtp = "postfix:25"`)
 	}
-	e2e.WantOutput(t, files["config.toml"], `before = "/etc/imapd/before.sieve"`, `smtp = "postfix:25"`)
 }
 
 // TestCompose: Compose, Starling and HAProxy accept the files in packaging/compose, and these agree

@@ -15,9 +15,10 @@ replicas: 3
 config: ""
 
 sieve:
-  # The Sieve rules that run before each user's own, best given by --set-file sieve.before=before.sieve.
-  # The chart sets sieve.before in config to their file.
+  # The Sieve rules that run before and after each user's own, best given by --set-file sieve.after=after.sieve.
+  # The chart sets sieve.before and sieve.after in config to their files.
   before: ""
+  after: ""
 
 # A Secret whose keys become files in /secrets: cluster.keys, for PostgreSQL dsn, and all others
 # that config names, as in secret_key = "file:/secrets/s3-secret". Empty: the name of the StatefulSet.

@@ -17,9 +17,9 @@
   {{- if not (or $given.upstream $given.proxy) }}{{ fail (printf "service.ports.%s: only a proxy has this protocol, and config has no [[upstream]]" .) }}{{ end -}}
 {{- end -}}
 {{- $config := mergeOverwrite (include "starling.defaults" . | fromToml) $given -}}
-{{- if include "starling.siteRules" . -}}
-  {{- if dig "sieve" "before" nil $given }}{{ fail "config: remove sieve.before, or the value sieve.before" }}{{ end -}}
-  {{- $config = mergeOverwrite $config (dict "sieve" (dict "before" "/etc/imapd/before.sieve")) -}}
+{{- range $key, $_ := include "starling.siteRules" . | fromJson -}}
+  {{- if dig "sieve" $key nil $given }}{{ fail (printf "config: remove sieve.%s, or the value sieve.%s" $key $key) }}{{ end -}}
+  {{- $config = mergeOverwrite $config (dict "sieve" (dict $key (printf "/etc/imapd/%s.sieve" $key))) -}}
 {{- end -}}
 
 {{- if not (dig "store" "kind" "" $config) -}}
@@ -54,8 +54,8 @@
 {{- define "starling.files" -}}
 config.toml: |
   {{- include "starling.config" . | nindent 2 }}
-{{- with include "starling.siteRules" . }}
-before.sieve: {{ toJson . }}
+{{- range $key, $rules := include "starling.siteRules" . | fromJson }}
+{{ $key }}.sieve: {{ toJson $rules }}
 {{- end }}
 {{- end }}
 
@@ -64,9 +64,13 @@ before.sieve: {{ toJson . }}
 {{ include "starling.name" . }}-{{ include "starling.files" . | sha256sum | trunc 10 }}
 {{- end }}
 
-{{/* With --reuse-values, the values of an older chart have no sieve. */}}
+{{/* The site's rules that are not empty, as JSON. With --reuse-values, the values of an older chart have no sieve. */}}
 {{- define "starling.siteRules" -}}
-{{- (.Values.sieve | default dict).before | default "" -}}
+{{- $rules := dict -}}
+{{- range $key, $text := .Values.sieve | default dict -}}
+  {{- if $text }}{{ $_ := set $rules $key $text }}{{ end -}}
+{{- end -}}
+{{- toJson $rules -}}
 {{- end }}
 
 {{/* Mail on a volume that only one pod sees would be missing on the others, and lost with the pod. */}}
