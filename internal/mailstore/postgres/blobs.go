@@ -109,7 +109,7 @@ func (s *Store) unused(ctx context.Context) error {
 // delay gives readers time to finish.
 func (t *tx) doomBlobs() (more bool, err error) {
 	const due = `SELECT blob FROM dead_blobs
-		WHERE state = $1 AND at <= clock_timestamp() - $2 * interval '1 microsecond'
+		WHERE state = $1 AND at <= statement_timestamp() - $2 * interval '1 microsecond'
 		ORDER BY at LIMIT $3 FOR UPDATE`
 	var ids, doomed [][]byte
 	err = t.Rows(due, records.Column(&ids), blobUnowned, ago(t.s.o.BodyGrace), maintenanceStep)
@@ -158,7 +158,7 @@ func (t *tx) clearBlobs() (more bool, err error) {
 // forgetBlobs removes the names of blobs that were deleted long ago.
 func (t *tx) forgetBlobs() (more bool, err error) {
 	const forget = `DELETE FROM dead_blobs
-		WHERE state = $1 AND at < clock_timestamp() - $2 * interval '1 microsecond'`
+		WHERE state = $1 AND at < statement_timestamp() - $2 * interval '1 microsecond'`
 	t.Exec(forget, blobDeleted, ago(t.s.o.OrphanAge))
 	return false, nil
 }

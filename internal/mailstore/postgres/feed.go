@@ -58,11 +58,17 @@ func (s *Store) learn(f *feedState) {
 	s.trace.see(f.line, f.last, f.at)
 }
 
-// feedRows reads the rows that are visible in one txSnapshot but not in an earlier one. It uses an
-// index on each partition.
+// feedRows reads the rows that are visible in one txSnapshot but not in an earlier one. It uses the
+// index feed_by_xid.
 const feedRows = `SELECT seq, at, event FROM ((SELECT * FROM feed WHERE xid >= $1::text::xid8 OFFSET 0)
 		UNION ALL (SELECT * FROM feed WHERE xid = ANY($2::text[]::xid8[]) OFFSET 0)) AS f
 	WHERE xid < $3::text::xid8 AND xid <> ALL($4::text[]::xid8[]) AND seq > $5 ORDER BY seq LIMIT $6`
+
+// furtherFeedRows is feedRows for the pages after the first. It continues after the last row, whereas
+// feedRows would read the whole backlog for each page.
+const furtherFeedRows = `SELECT seq, at, event FROM (SELECT * FROM feed WHERE seq > $5 ORDER BY seq OFFSET 0) AS f
+	WHERE (xid >= $1::text::xid8 OR xid = ANY($2::text[]::xid8[]))
+		AND xid < $3::text::xid8 AND xid <> ALL($4::text[]::xid8[]) ORDER BY seq LIMIT $6`
 
 // FeedEnd implements mailstore.Feed.
 func (s *Store) FeedEnd(ctx context.Context) (mailstore.Cursor, error) {
@@ -90,8 +96,10 @@ func (s *Store) ReadFeed(
 		return nil, "", lost
 	}
 	until := everything
+	query := feedRows
 	if p.until != nil {
 		until = *p.until
+		query = furtherFeedRows
 	}
 	var f feedState
 	var events []mailbox.Event
@@ -120,7 +128,7 @@ func (s *Store) ReadFeed(
 	args := []any{seenMax, seenRunning, untilMax, untilRunning, p.seq, int64(limit) + 1}
 	if err := s.readAll(ctx, op, []stmt{
 		{SQL: feedQuery, Scan: f.scan},
-		{SQL: feedRows, Args: args, Scan: scanEvent},
+		{SQL: query, Args: args, Scan: scanEvent},
 	}); err != nil {
 		return nil, "", err
 	}

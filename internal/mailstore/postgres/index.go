@@ -172,7 +172,7 @@ func (s *Store) Unindexed(
 func (t *tx) clearIndex() (more bool, err error) {
 	const (
 		unusedBlock = `SELECT block FROM index_blocks
-			WHERE box IS NULL AND at < clock_timestamp() - $1 * interval '1 microsecond' LIMIT 1`
+			WHERE box IS NULL AND at < statement_timestamp() - $1 * interval '1 microsecond' LIMIT 1`
 		deleteParts = `WITH gone AS (
 				DELETE FROM index_parts
 				WHERE block = $1 AND part IN (SELECT part FROM index_parts WHERE block = $1 LIMIT $2)

@@ -156,7 +156,7 @@ func (t *tx) clearAccount() (more bool, err error) {
 func (t *tx) trimExpunged() (more bool, err error) {
 	const expired = `SELECT account, box, max(modseq), count(*)
 		FROM (SELECT * FROM expunged e
-			WHERE at < clock_timestamp() - $1 * interval '1 microsecond'
+			WHERE at < statement_timestamp() - $1 * interval '1 microsecond'
 				AND NOT EXISTS (SELECT FROM arrivals a WHERE a.account = e.account)
 			ORDER BY at LIMIT $2) AS old
 		GROUP BY account, box`

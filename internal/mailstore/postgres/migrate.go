@@ -94,7 +94,10 @@ func migrateOnce(
 		log.Warn().Int64("schema", have).Int64("known", known).
 			Msg("a later version has changed the database's schema; this program can still work on it")
 	}
-	return known, nil
+	if noUpgrade {
+		return known, nil
+	}
+	return known, indexFeed(ctx, db, log)
 }
 
 // schemaQuery reads the schema of a database, and the schema that a program must know to work on
@@ -123,7 +126,7 @@ func schema(config *pgx.ConnConfig, files fs.FS) (*sql.DB, *goose.Provider, erro
 		[]string{"statement_timeout", "idle_in_transaction_session_timeout", "lock_timeout"},
 		[]string{"0", "0", fmt.Sprint(migrateLockTimeout.Milliseconds())},
 	}
-	locker, err := lock.NewPostgresSessionLocker(lock.WithLockTimeout(1, migrateWait))
+	locker, err := migrationLocker()
 	if err != nil {
 		return nil, nil, err
 	}
@@ -140,4 +143,9 @@ func schema(config *pgx.ConnConfig, files fs.FS) (*sql.DB, *goose.Provider, erro
 		return nil, nil, errors.Join(err, db.Close())
 	}
 	return db, p, nil
+}
+
+// migrationLocker returns the advisory lock under which one node changes the schema.
+func migrationLocker() (lock.SessionLocker, error) {
+	return lock.NewPostgresSessionLocker(lock.WithLockTimeout(1, migrateWait))
 }
