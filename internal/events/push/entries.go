@@ -11,8 +11,9 @@ import (
 
 // The kinds of entries in the store.
 const (
-	devicesEntry = "devices" // all devices of an account, in the order of their renewal
-	noticeEntry  = "notice"  // its key is the ID of the device
+	devicesEntry = "devices"   // all devices of an account, in the order of their renewal
+	noticeEntry  = "notice"    // its key is the ID of the device
+	markEntry    = "suspended" // see marks.go
 )
 
 // decode returns the value of an entry, or zero if there is none.
@@ -103,19 +104,17 @@ func (s *Service) removeDevices(ctx context.Context, account mailbox.AccountID, 
 	return s.changeDevices(ctx, account, func(list []Device) []Device { return slices.DeleteFunc(list, unwanted) })
 }
 
-// allDevices returns the devices of all accounts that have some. After an error it returns those
-// that it has read.
-func (s *Service) allDevices(ctx context.Context) (map[mailbox.AccountID][]Device, error) {
-	all := make(map[mailbox.AccountID][]Device)
+// eachAccount calls visit for the devices of each account that has some. visit may use the store.
+func (s *Service) eachAccount(ctx context.Context, visit func(mailbox.AccountID, []Device)) error {
 	for e, err := range s.o.Entries.EachEntry(ctx, devicesEntry) {
 		if err != nil {
-			return all, err
+			return err
 		}
 		list, err := decode[[]Device](e.Value)
 		s.logFailure(err, "cannot read the devices of an account")
 		if err == nil && len(list) > 0 {
-			all[e.Account] = list
+			visit(e.Account, list)
 		}
 	}
-	return all, nil
+	return nil
 }

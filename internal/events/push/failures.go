@@ -7,6 +7,8 @@ import (
 	"slices"
 	"sync"
 	"time"
+
+	"github.com/starling-mail/starling/mailbox"
 )
 
 const (
@@ -14,8 +16,7 @@ const (
 	// and ends the report if another node has taken the notice over.
 	failureLife = maxPause + time.Minute
 	maxFailures = 1000
-	// suspensionsLife is how long the list of suspended devices is reused, since it takes a scan of
-	// all devices.
+	// suspensionsLife is how long the list of suspended devices is reused.
 	suspensionsLife = 30 * time.Second
 )
 
@@ -72,20 +73,26 @@ func (s *Service) scanSuspensions(ctx context.Context) {
 	if fresh {
 		return
 	}
-	all, err := s.allDevices(ctx)
-	f.mu.Lock()
-	defer f.mu.Unlock()
-	f.scanned = time.Now()
-	if err != nil {
-		return
-	}
-	f.suspended = nil
-	for _, devices := range all {
+	var suspended []Failure
+	err := s.eachMarked(ctx, func(_ mailbox.AccountID, devices []Device) {
 		for _, d := range devices {
 			if !d.active() && !d.expired() && s.offers(&d) {
 				reason := "suspended: " + d.Suspended.Text()
-				f.suspended = append(f.suspended, Failure{User: d.User, Kind: d.Kind, Reason: reason})
+				suspended = append(suspended, Failure{User: d.User, Kind: d.Kind, Reason: reason})
 			}
 		}
+	})
+	f.mu.Lock()
+	defer f.mu.Unlock()
+	f.scanned = time.Now()
+	if err == nil {
+		f.suspended = suspended
 	}
+}
+
+// forgetScan makes the next call of Failures read the suspended devices.
+func (f *failures) forgetScan() {
+	f.mu.Lock()
+	defer f.mu.Unlock()
+	f.scanned = time.Time{}
 }

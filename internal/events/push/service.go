@@ -168,14 +168,13 @@ func (s *Service) logFailure(err error, text string) {
 // Watches returns the folders of all devices, by the names of their users. Suspended devices count
 // too, so that they get notices as soon as they are resumed.
 func (s *Service) Watches(ctx context.Context) (map[string][]string, error) {
-	all, err := s.allDevices(ctx)
 	folders := make(map[string][]string)
-	for _, list := range all {
+	err := s.eachAccount(ctx, func(_ mailbox.AccountID, list []Device) {
 		for _, d := range list {
 			if !d.expired() && s.offers(&d) {
 				folders[d.User] = append(folders[d.User], d.Folders...)
 			}
 		}
-	}
+	})
 	return folders, err
 }

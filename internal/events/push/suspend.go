@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"context"
 	"errors"
+	"sync/atomic"
 	"time"
 
 	"github.com/emersion/go-imap/v2"
@@ -76,11 +77,17 @@ func (s *Service) suspend(ctx context.Context, account mailbox.AccountID, reason
 			s.o.Log.Warn().Str("user", d.User).Str("device", d.ID).Str("reason", reason.Text()).Msg("a device is suspended")
 		}
 	}
-	return s.editDevices(ctx, account, func(d *Device) {
+	var changed atomic.Bool // the store may still run the function after ctx has ended
+	err = s.editDevices(ctx, account, func(d *Device) {
 		if replaceable(d) {
 			d.Suspended, d.SuspendedAt = reason, now
+			changed.Store(true)
 		}
 	})
+	if err != nil || !changed.Load() {
+		return err
+	}
+	return s.setMark(ctx, account, true)
 }
 
 // Resume ends the suspensions of a user's devices. They then belong to the user's current account.
@@ -234,12 +241,12 @@ const reviewEvery = time.Hour
 // accounts of devices that have no inboxID. It returns when ctx ends.
 func (s *Service) review(ctx context.Context) {
 	for range pause.Ticks(ctx, reviewEvery) {
-		all, err := s.allDevices(ctx)
-		for account, list := range all {
-			err = cmp.Or(s.reviewAccount(ctx, account, list), err)
-		}
+		failure := s.correctMarks(ctx) // first, because the sources may answer slowly
+		err := s.eachAccount(ctx, func(account mailbox.AccountID, list []Device) {
+			failure = cmp.Or(s.reviewAccount(ctx, account, list), failure)
+		})
 		if ctx.Err() == nil {
-			s.logFailure(err, "cannot check the users of all devices")
+			s.logFailure(cmp.Or(err, failure), "cannot check the users of all devices")
 		}
 	}
 }
