@@ -128,8 +128,9 @@ type importer struct {
 	next     imap.UID // the lowest possible UIDNEXT of the mailbox
 	floor    imap.UID // if keepUIDs is true: the lowest UID for messages that have none in the source
 	lostUIDs int
-	here     map[string]int // messages that the mailbox had before, by Sum, and that no Item has matched yet
-	matched  []intentEntry  // messages in the mailbox that the journal does not have yet
+	here     map[string]int   // messages that the mailbox had before, by Sum, and that no Item has matched yet
+	matched  []intentEntry    // messages in the mailbox that the journal does not have yet
+	stamps   map[string]stamp // see intent.Stamps; not yet in the journal
 	batch    []Item
 	bytes    int64
 
@@ -152,8 +153,13 @@ func (im *importer) folder(ctx context.Context, f Folder, boxes []mailstore.Info
 	im.floor = f.UIDNext
 	im.lostUIDs = 0
 	im.matched = nil
+	im.stamps = make(map[string]stamp)
 	if err := im.open(ctx, f, boxes); err != nil {
 		return err
+	}
+	if f.imported != nil {
+		im.journal.addFiles(f.imported, im.box)
+		defer clear(f.imported)
 	}
 	for item, err := range f.Items {
 		switch {
@@ -167,6 +173,9 @@ func (im *importer) folder(ctx context.Context, f Folder, boxes []mailstore.Info
 			continue
 		case im.known(item):
 			im.skipKnown(item)
+			if err := im.noteStamp(ctx, item); err != nil {
+				return err
+			}
 			continue
 		case im.claimPresent(item):
 			im.skipKnown(item)
@@ -238,14 +247,26 @@ func (im *importer) claimPresent(item Item) bool {
 	return true
 }
 
-// recordMatched adds the matched messages to the journal, so that they are not imported after the
-// user has deleted them.
-func (im *importer) recordMatched(ctx context.Context) error {
-	if len(im.matched) == 0 {
+// noteStamp saves later imports from reading the file of a known message again.
+func (im *importer) noteStamp(ctx context.Context, item Item) error {
+	if im.journal.lacksStamp(im.box, item) {
+		im.stamps[item.Key] = item.stamp
+	}
+	if len(im.stamps) < batchMessages {
 		return nil
 	}
-	in := intent{Box: im.box.String(), Next: im.next, Items: im.matched}
+	return im.recordMatched(ctx)
+}
+
+// recordMatched adds the matched messages to the journal, so that they are not imported after the
+// user has deleted them. It also adds the new stamps.
+func (im *importer) recordMatched(ctx context.Context) error {
+	if len(im.matched) == 0 && len(im.stamps) == 0 {
+		return nil
+	}
+	in := intent{Box: im.box.String(), Next: im.next, Items: im.matched, Stamps: im.stamps}
 	im.matched = nil
+	im.stamps = make(map[string]stamp)
 	return errors.Join(im.journal.intend(ctx, in), im.journal.finish(im.box, in, true))
 }
 

@@ -137,8 +137,8 @@ func TestJournal(t *testing.T) {
 		t.Errorf("a second import of the same source: %v", err)
 	}
 	a, b := mailbox.NewID(), mailbox.NewID()
-	inA := intent{a.String(), 5, []intentEntry{{Key: "k1", Size: 10, Received: 20}, {Key: "k2", Size: 11, Received: 21}}}
-	inB := intent{b.String(), 7, []intentEntry{{Key: "k3", Size: 10, Received: 20}}}
+	inA := intent{Box: a.String(), Next: 5, Items: []intentEntry{{Key: "k1", Size: 10, Received: 20}, {Key: "k2", Size: 11, Received: 21}}}
+	inB := intent{Box: b.String(), Next: 7, Items: []intentEntry{{Key: "k3", Size: 10, Received: 20}}}
 	for _, err := range []error{j.intend(t.Context(), inA), j.intend(t.Context(), inB), j.finish(b, inB, true), j.Close()} {
 		if err != nil {
 			t.Fatal(err)

@@ -65,18 +65,21 @@ type intent struct {
 	Box   string        `json:"box"`
 	Next  imap.UID      `json:"next"` // UIDNEXT of the mailbox before the batch
 	Items []intentEntry `json:"items"`
+	// Stamps has new stamps of messages that were imported earlier, by Key.
+	Stamps map[string]stamp `json:"stamps,omitempty"`
 }
 
 type intentEntry struct {
 	Key      string `json:"k"`
 	Size     int64  `json:"s"`
 	Received int64  `json:"t"` // Unix time
+	Stamp    stamp  `json:"f,omitzero"`
 
 	position int // in the order of the imports, from 1
 }
 
 func entryOf(item Item) intentEntry {
-	return intentEntry{Key: item.Key, Size: item.Size, Received: item.Received.Unix()}
+	return intentEntry{Key: item.Key, Size: item.Size, Received: item.Received.Unix(), Stamp: item.stamp}
 }
 
 func (e intentEntry) is(r Row) bool {
@@ -204,5 +207,6 @@ func (j *Journal) settle(box mailbox.ID, in intent, ok bool) {
 		e.position = j.entries
 		j.done[box][e.Key] = e
 	}
+	j.renewStamps(box, in.Stamps)
 	j.next[box] = in.Next
 }

@@ -81,7 +81,7 @@ func TestEarlierJournal(t *testing.T) {
 	}
 	box := s.named("INBOX").ID
 	const date = 1420167845
-	in := intent{box.String(), 1, []intentEntry{{Key: "1", Size: int64(len(emlText) + 8), Received: date}, {Key: "2", Size: int64(len(emlText) + 8), Received: date}}}
+	in := intent{Box: box.String(), Next: 1, Items: []intentEntry{{Key: "1", Size: int64(len(emlText) + 8), Received: date}, {Key: "2", Size: int64(len(emlText) + 8), Received: date}}}
 	for _, err := range []error{j.intend(t.Context(), in), j.finish(box, in, true), j.Close()} {
 		if err != nil {
 			t.Fatal(err)

@@ -44,7 +44,8 @@ func (root sourceRoot) openMaildirFolder(path, name string) (f Folder, others []
 		return f, nil, err
 	}
 	files, others, err := root.listMaildir(path, index.UIDs)
-	f = Folder{Name: name, UIDValidity: index.Validity, UIDNext: index.Next, Items: root.maildirItems(path, files, index)}
+	f = Folder{Name: name, UIDValidity: index.Validity, UIDNext: index.Next, imported: make(fileSums)}
+	f.Items = root.maildirItems(path, files, index, f.imported)
 	f.modSeq = root.readLogModSeq(path)
 	for _, file := range files {
 		f.Size += file.size
@@ -54,7 +55,9 @@ func (root sourceRoot) openMaildirFolder(path, name string) (f Folder, others []
 
 // maildirItems yields the doubts about the index, the listed messages, and then the messages that
 // have appeared since.
-func (root sourceRoot) maildirItems(path string, listed []maildirFile, index maildirIndex) iter.Seq2[Item, error] {
+func (root sourceRoot) maildirItems(
+	path string, listed []maildirFile, index maildirIndex, imported fileSums,
+) iter.Seq2[Item, error] {
 	keywords, doubts := index.keywords, index.doubts // the list of UIDs need not stay in memory
 	return func(yield func(Item, error) bool) {
 		for _, doubt := range doubts {
@@ -65,7 +68,7 @@ func (root sourceRoot) maildirItems(path string, listed []maildirFile, index mai
 		live := root.newLiveMaildir(path, listed)
 		yieldAll := func(files []maildirFile) bool {
 			for _, f := range files {
-				if !yield(live.item(f, keywords)) {
+				if !yield(live.item(f, keywords, imported)) {
 					return false
 				}
 			}
@@ -88,10 +91,10 @@ func (root sourceRoot) maildirItems(path string, listed []maildirFile, index mai
 }
 
 // item is maildirItem for a file that may be renamed, also before Item.Open is called.
-func (m *liveMaildir) item(f maildirFile, keywords maildirKeywordList) (Item, error) {
+func (m *liveMaildir) item(f maildirFile, keywords maildirKeywordList, imported fileSums) (Item, error) {
 	item, err := m.follow(f, func(current maildirFile) (Item, error) {
 		f = current
-		return m.root.maildirItem(f, keywords)
+		return m.root.maildirItem(f, keywords, imported)
 	})
 	if !hasSuffixFold(f.name, eml) {
 		item.Open = func() (io.ReadCloser, error) {
@@ -101,7 +104,7 @@ func (m *liveMaildir) item(f maildirFile, keywords maildirKeywordList) (Item, er
 	return item, err
 }
 
-func (root sourceRoot) maildirItem(f maildirFile, keywords maildirKeywordList) (Item, error) {
+func (root sourceRoot) maildirItem(f maildirFile, keywords maildirKeywordList, imported fileSums) (Item, error) {
 	if hasSuffixFold(f.name, eml) { // Thunderbird's store with a file for each message has the flags in the header
 		item, err := messageFile{root, f.path, f.name, f.size}.item(nil)
 		item.Key = item.File + "/" + item.Sum
@@ -118,6 +121,13 @@ func (root sourceRoot) maildirItem(f maildirFile, keywords maildirKeywordList) (
 	info, err := os.Stat(f.path)
 	if err != nil {
 		return item, err
+	}
+	item.stamp = stampOf(f.path)
+	sum, unchanged := imported[stampedFile{item.File, item.stamp}]
+	if unchanged {
+		item.Sum = sum
+		item.Key = item.File + "/" + sum
+		return item, nil
 	}
 	item.Received, err = maildirDate(base, info.ModTime(), item.Open)
 	if err != nil {

@@ -171,7 +171,7 @@ func TestJournalWithReplacedColon(t *testing.T) {
 		t.Fatal(err)
 	}
 	box := s.named("INBOX").ID
-	in := intent{box.String(), 1, []intentEntry{{Key: "1.a_2,S/" + sumOf("Subject: a\r\n\r\n")}}}
+	in := intent{Box: box.String(), Next: 1, Items: []intentEntry{{Key: "1.a_2,S/" + sumOf("Subject: a\r\n\r\n")}}}
 	for _, err := range []error{j.intend(t.Context(), in), j.finish(box, in, true), j.Close()} {
 		if err != nil {
 			t.Fatal(err)

@@ -49,6 +49,9 @@ type Folder struct {
 	Items iter.Seq2[Item, error]
 
 	modSeq mailbox.ModSeq // a recent HIGHESTMODSEQ on the other server, or 0
+	// imported is nil except for a Maildir, and Import fills it. Items does not read these files, so their
+	// items lack Size and Received.
+	imported fileSums
 }
 
 // An Item is one message of a Folder.
@@ -70,7 +73,8 @@ type Item struct {
 	// Open opens the message. Its lines end in CRLF.
 	Open func() (io.ReadCloser, error)
 
-	text []byte // the message as it was hashed; nil if it must be read again
+	text  []byte // the message as it was hashed; nil if it must be read again
+	stamp stamp  // zero unless the message has a file in a Maildir
 }
 
 // Options select how to read a Source.
