@@ -76,8 +76,12 @@ func (s servers) isUpstream(name string) bool {
 
 // MoveUnprotected is Move, but does not protect migrated mail.
 func (s servers) MoveUnprotected(ctx context.Context, user, target string) (out admin.Decided, err error) {
+	if target == "" {
+		out, failed := s.UndoMoves(ctx, []string{user})
+		return out, failed[user]
+	}
 	toUpstream := s.isUpstream(target)
-	if target != "" && !toUpstream {
+	if !toUpstream {
 		target, err = s.fullName(target)
 		if err != nil {
 			return out, err
@@ -85,46 +89,52 @@ func (s servers) MoveUnprotected(ctx context.Context, user, target string) (out 
 	}
 	before := s.proxy.UpstreamOf(user)
 	hasNoBackend := before == nil && s.director.MovedTo(user) == "" // it may have been renamed
-	if hasNoBackend && target != "" && s.config().Store.Kind == config.StoreNone {
+	if hasNoBackend && s.config().Store.Kind == config.StoreNone {
 		return out, refuseServer("%s: %s", user, NoUpstream)
 	}
-	if hasNoBackend && target != "" {
+	if hasNoBackend {
 		return out, refuseServer(`%s is a local user: use "imapd migrate", or change the patterns of the [[upstream]] tables`, user)
 	}
 	err = s.decide(ctx, &out, director.Moved+user, target)
 	if err != nil {
 		return out, err
 	}
-
-	if target == "" && s.audit != nil {
-		if err := s.audit.DismissSwitchFile(ctx, user); err != nil {
-			return out, refuseServer("%v", err)
-		}
-	}
-
-	// Within a pool, the director ends the connections.
-	after := s.proxy.UpstreamOf(user)
-	if upstreamName(after) != upstreamName(before) {
-		err = s.connections.LogOut(ctx, user)
-		if err != nil {
-			return out, err
-		}
-	}
-	inPool := after != nil && len(after.Servers) > 0
-	if !inPool || toUpstream {
-		return out, nil
-	}
-
-	// The other names of the account, or the other users of its domain, move with it.
-	account, _, err := s.proxy.Find(ctx, user)
-	if err != nil || account.PoolKey == "" {
+	err = s.logOutIfRerouted(ctx, user, before)
+	if err != nil || toUpstream {
 		return out, err
 	}
-	key := s.movedKey(account)
-	if key != director.Moved+user {
-		err = s.decide(ctx, &out, key, target)
+	key, err := s.sharedMoveKey(ctx, user)
+	if err != nil || key == "" {
+		return out, err
 	}
+	err = s.decide(ctx, &out, key, target)
 	return out, err
+}
+
+// logOutIfRerouted ends the connections of a user who has got another backend. Within a pool, the director does so.
+func (s servers) logOutIfRerouted(ctx context.Context, user string, before *config.Upstream) error {
+	if upstreamName(s.proxy.UpstreamOf(user)) == upstreamName(before) {
+		return nil
+	}
+	return s.connections.LogOut(ctx, user)
+}
+
+// sharedMoveKey returns the key of the decision by which the other names of a user's account, or the other users
+// of the domain, move with the user. It returns "" if the user's own decision is enough.
+func (s servers) sharedMoveKey(ctx context.Context, user string) (string, error) {
+	u := s.proxy.UpstreamOf(user)
+	if u == nil || len(u.Servers) == 0 {
+		return "", nil
+	}
+	account, _, err := s.proxy.Find(ctx, user)
+	if err != nil || account.PoolKey == "" {
+		return "", err
+	}
+	key := s.movedKey(account)
+	if key == director.Moved+user {
+		return "", nil
+	}
+	return key, nil
 }
 
 // upstreamName returns the name of a backend, or "" for the built-in store.

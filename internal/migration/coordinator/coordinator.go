@@ -83,6 +83,8 @@ type Clients interface {
 type Servers interface {
 	// MoveUnprotected gives a user a backend or a server. An empty target undoes an earlier move.
 	MoveUnprotected(ctx context.Context, user, target string) (admin.Decided, error)
+	// UndoMoves undoes the moves of many users at once. failed has an error for each user whose move may stay.
+	UndoMoves(ctx context.Context, users []string) (_ admin.Decided, failed map[string]error)
 	// PlaceNamed returns the backend or the server that an administrator means.
 	PlaceNamed(target string) (placement.Place, error)
 }

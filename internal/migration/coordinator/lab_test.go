@@ -161,6 +161,14 @@ func (n *labNode) MoveUnprotected(ctx context.Context, user, target string) (out
 	return out, err
 }
 
+func (n *labNode) UndoMoves(ctx context.Context, users []string) (out admin.Decided, failed map[string]error) {
+	failed = map[string]error{}
+	for _, user := range users {
+		out, failed[user] = n.MoveUnprotected(ctx, user, "")
+	}
+	return out, failed
+}
+
 func (n *labNode) Others() (names []string) {
 	for _, other := range n.lab.nodes {
 		if other != n {

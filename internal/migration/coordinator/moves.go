@@ -198,6 +198,7 @@ func (c *Coordinator) Drop(ctx context.Context, users []string, confirmed bool) 
 	out.Refused = map[string]string{}
 	out.GivenUp = map[string]string{}
 	var droppable []string
+	var unrecorded []string          // who may have been moved, but was not migrated
 	var displaced []placement.Record // who gets other mail
 	for _, written := range users {
 		record, err := c.checkDrop(ctx, written)
@@ -213,13 +214,12 @@ func (c *Coordinator) Drop(ctx context.Context, users []string, confirmed bool) 
 			droppable = append(droppable, record.User)
 			displaced = append(displaced, record)
 		case err == nil:
-			if err := c.undoMove(ctx, written, &out); err != nil {
-				out.Refused[written] = err.Error()
-			}
+			unrecorded = append(unrecorded, written)
 		default:
 			out.Refused[written] = err.Error()
 		}
 	}
+	c.undoMoves(ctx, unrecorded, &out)
 	if len(droppable) == 0 {
 		return out, nil
 	}
@@ -286,15 +286,22 @@ func (c *Coordinator) checkDrop(ctx context.Context, name string) (placement.Rec
 	return record, nil
 }
 
-// undoMove withdraws the move of a user.
-func (c *Coordinator) undoMove(ctx context.Context, name string, out *migrationplan.Dropped) error {
-	user, err := c.o.Names.Normalize(name)
-	if err != nil {
-		return err
+// undoMoves withdraws the moves of users whose names are valid.
+func (c *Coordinator) undoMoves(ctx context.Context, names []string, out *migrationplan.Dropped) {
+	if len(names) == 0 {
+		return
 	}
-	decided, err := c.o.Servers.MoveUnprotected(ctx, user, "")
+	users := make([]string, len(names))
+	for i, name := range names {
+		users[i], _ = c.o.Names.Normalize(name)
+	}
+	decided, failed := c.o.Servers.UndoMoves(ctx, users)
 	out.Unanswered = slices.Compact(slices.Sorted(slices.Values(append(out.Unanswered, decided.Unanswered...))))
-	return err
+	for i, name := range names {
+		if err := failed[users[i]]; err != nil {
+			out.Refused[name] = err.Error()
+		}
+	}
 }
 
 func refuseMove(format string, values ...any) error {

@@ -116,13 +116,19 @@ func (a *Audit) storeUsersByFile(ctx context.Context) map[string]string {
 	return byFile
 }
 
-// DismissSwitchFile records for good that the configuration decides on a user who has a file, but no
+// DismissSwitchFiles records for good that the configuration decides on the users who have a file, but no
 // record. A withdrawn move would be forgotten after a while.
-func (a *Audit) DismissSwitchFile(ctx context.Context, user string) error {
-	_, err := os.Stat(filepath.Join(a.switchFolder(), migrationplan.FileName(user, migrationplan.SwitchExtension)))
-	if err != nil || a.o.Director.PlacementOf(user).User != "" {
+func (a *Audit) DismissSwitchFiles(ctx context.Context, users []string) error {
+	var withFile []string
+	for _, user := range users {
+		_, err := os.Stat(filepath.Join(a.switchFolder(), migrationplan.FileName(user, migrationplan.SwitchExtension)))
+		if err == nil && a.o.Director.PlacementOf(user).User == "" {
+			withFile = append(withFile, user)
+		}
+	}
+	if len(withFile) == 0 {
 		return nil
 	}
-	_, err = a.o.Director.Drop(ctx, []string{user})
+	_, err := a.o.Director.Drop(ctx, withFile)
 	return err
 }

@@ -96,6 +96,39 @@ func (d *Director) Decide(ctx context.Context, key, value string) (missing []str
 	return d.announce(ctx, nodemsg.Decision, decided[0]), nil
 }
 
+// Withdraw withdraws the decisions with these keys, with one write for all. missing is as for Decide.
+//
+// A withdrawal takes the room of a decision for keepWithdrawn. So a key without a decision gets none, unless a
+// node is missing, which may have a decision that this node lacks.
+func (d *Director) Withdraw(ctx context.Context, keys []string) (missing []string, err error) {
+	var known, unknown []Decision
+	for _, key := range slices.Compact(slices.Sorted(slices.Values(keys))) {
+		withdrawal := Decision{Key: key, By: d.self}
+		if d.o.Decisions.Get(key) != "" {
+			known = append(known, withdrawal)
+		} else {
+			unknown = append(unknown, withdrawal)
+		}
+	}
+	missing, err = d.decideAll(ctx, known)
+	if err != nil || len(missing) == 0 || len(unknown) == 0 {
+		return missing, err
+	}
+	missingLater, err := d.decideAll(ctx, unknown)
+	return slices.Compact(slices.Sorted(slices.Values(append(missing, missingLater...)))), err
+}
+
+// decideAll is Decide for any number of decisions. Without any, it only finds the missing nodes.
+func (d *Director) decideAll(ctx context.Context, list []Decision) (missing []string, err error) {
+	if len(list) > 0 {
+		list, err = d.o.Decisions.decide(list...)
+		if err != nil {
+			return nil, err
+		}
+	}
+	return d.announce(ctx, nodemsg.Changes, changes{Decisions: list}), nil
+}
+
 // announce sends a value to all nodes, and returns the voters and the recent members that it has not reached.
 func (d *Director) announce(ctx context.Context, kind byte, value any) (missing []string) {
 	if d.o.Peers == nil {
