@@ -111,7 +111,7 @@ func (a *app) valuesOf(ctx context.Context, word, user, begun string) ([]string,
 		err = client.Service.Each(ctx, admin.ListEventGroups{}, func(g admin.EventGroup) { list = append(list, g.Name) })
 	default:
 		var users []admin.User
-		users, err = client.Service.Do(ctx, admin.ListUsers{})
+		users, err = client.Service.Do(ctx, admin.ListUsers{Prefix: begun})
 		list = mapped(users, func(u admin.User) string { return u.Name })
 	}
 	if err != nil {

@@ -7,7 +7,7 @@ package admin
 // Programs and servers of the previous release know these requests. So change a route, a field or an
 // answer over two releases.
 var operations = []handler{
-	answers[ListUsers]("GET /v1/users?named={named}", ""),
+	answers[ListUsers]("GET /v1/users?named={named}&prefix={prefix}", ""),
 	answers[NewUser]("POST /v1/users", "user add"),
 	answers[SetPassword]("PUT /v1/users/{user}/password", "user passwd"),
 	answers[SetPasswordHash]("PUT /v1/users/{user}/hash", "user passwd"),

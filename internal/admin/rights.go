@@ -327,8 +327,29 @@ func (o ListOffers) do(ctx context.Context, s *Service) ([]Offer, error) {
 	if err != nil {
 		return nil, err
 	}
-	acl, err := s.Store.ACL(ctx)
+	acl, err := s.Store.ACLFor(ctx, u.Account)
+	if err != nil {
+		return nil, err
+	}
+	public, err := s.publicGrants(ctx, u)
+	acl.Grants = append(acl.Grants, public...)
 	return publicOffers(sharing.NewTable(acl).Offers(s.sharer(u))), err
+}
+
+// publicGrants returns the rights on the public mailboxes that an administrator manages. Other users manage none.
+func (s *Service) publicGrants(ctx context.Context, u mailbox.User) ([]mailbox.Grant, error) {
+	if !u.Admin {
+		return nil, nil
+	}
+	keeper, err := s.directory().User(ctx, sharing.Keeper(u.Name))
+	if mailbox.KindOf(err) == mailbox.NonExistent {
+		return nil, nil
+	}
+	if err != nil {
+		return nil, err
+	}
+	acl, err := s.Store.ACLOf(ctx, []mailbox.AccountID{keeper.Account})
+	return acl.Grants, err
 }
 
 // CurrentOffers returns the same as ListOffers, without a query of the store. The list is empty if

@@ -19,7 +19,7 @@ type VacantRights struct {
 type ListVacantRights struct{}
 
 func (ListVacantRights) do(ctx context.Context, s *Service) ([]VacantRights, error) {
-	acl, err := s.Store.ACL(ctx)
+	acl, err := s.Store.ACLFor(ctx, mailbox.AccountID{})
 	if err != nil {
 		return nil, err
 	}

@@ -18,6 +18,10 @@ type ACLs interface {
 	// groups of which they are members. The time does not depend on all other rights.
 	ACLOf(ctx context.Context, accounts []mailbox.AccountID) (mailbox.ACL, error)
 
+	// ACLFor returns the part of ACL that may give one user rights: the groups of the user, and the grants
+	// to the user's account and to any group or name. For the zero account it has only the latter.
+	ACLFor(ctx context.Context, user mailbox.AccountID) (mailbox.ACL, error)
+
 	// GrantsOn returns the part of ACL with the rights on one mailbox.
 	GrantsOn(ctx context.Context, box mailbox.ID) ([]mailbox.Grant, error)
 

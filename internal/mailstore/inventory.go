@@ -12,6 +12,14 @@ type Inventory interface {
 	// UserCount returns the number of users.
 	UserCount(ctx context.Context) (int64, error)
 
+	// SearchUsers returns the first users of a search. The database may look at all names, but the
+	// memory depends only on the search's limit.
+	SearchUsers(ctx context.Context, search UserSearch) (UserMatches, error)
+
+	// FirstName returns the first name or alias, byte by byte, with this beginning and this end, or "".
+	// The database looks only at names with this beginning.
+	FirstName(ctx context.Context, prefix, suffix string) (string, error)
+
 	// QuotaList returns the results of Quota, with Kept.
 	QuotaList(ctx context.Context) (map[mailbox.AccountID]mailbox.Quota, error)
 

@@ -30,6 +30,9 @@ type Operation interface {
 	// commit, which frees former names. Only a store with shards has such work, and then reads all users.
 	SettleUsers(ctx context.Context) error
 
+	// SettleUser is SettleUsers for the user who has this name or alias, or had it before the interruption.
+	SettleUser(ctx context.Context, name string) error
+
 	// FinishRemoval completes an interrupted removal of a user with this name, which frees the name. Only a
 	// store with shards has such work.
 	FinishRemoval(ctx context.Context, name string) error

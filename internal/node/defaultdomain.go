@@ -61,17 +61,6 @@ func (n deferringFinder) hasName(ctx context.Context, c *config.Config, name str
 // meantAddress returns an address with this local part that has a user, or "". It also returns "" if
 // defaultDomain has users, because the key is then right.
 func (n deferringFinder) meantAddress(ctx context.Context, c *config.Config, local, defaultDomain string) (string, error) {
-	index := new(nameIndex)
-	if c.Store.Kind != config.StoreNone {
-		var err error
-		index, err = n.index.get(ctx, n.stage.local)
-		if err != nil {
-			return "", err
-		}
-	}
-	if index.domains[defaultDomain] {
-		return "", nil
-	}
 	meant := ""
 	for _, upstream := range c.Upstreams {
 		for _, pattern := range upstream.Users {
@@ -85,51 +74,51 @@ func (n deferringFinder) meantAddress(ctx context.Context, c *config.Config, loc
 			}
 		}
 	}
-	for _, name := range []string{local, "*"} { // a catch-all takes any local part
-		if domain, found := index.domainOf[name]; found {
-			return local + "@" + domain, nil
+	if c.Store.Kind == config.StoreNone {
+		return meant, nil
+	}
+	for _, name := range []string{"*", local} { // a catch-all takes any local part
+		found, err := n.stage.local.FirstName(ctx, name+"@", "")
+		if err != nil {
+			return "", err
 		}
+		if _, domain, _ := strings.CutLast(found, "@"); domain != "" {
+			meant = local + "@" + domain
+		}
+	}
+	if meant == "" || defaultDomain == "" {
+		return meant, nil
+	}
+	used, err := n.domainUse.get(ctx, n.stage.local, defaultDomain)
+	if err != nil || used {
+		return "", err
 	}
 	return meant, nil
 }
 
-// A nameIndex has the parts of all names and aliases that have a domain. It never changes.
-type nameIndex struct {
-	domainOf map[string]string // one domain for each local part
-	domains  map[string]bool
+// domainUseLife keeps a flood of unknown recipients from searching all names again and again.
+const domainUseLife = time.Minute
+
+// A domainUse remembers whether a name or alias in the store has a domain.
+type domainUse struct {
+	mu     sync.Mutex
+	domain string
+	used   bool
+	asked  time.Time
 }
 
-// nameIndexLife keeps a flood of unknown recipients from listing all users again and again.
-const nameIndexLife = time.Minute
-
-// A nameIndexCache has a recent nameIndex.
-type nameIndexCache struct {
-	mu    sync.Mutex
-	index *nameIndex
-	made  time.Time
-}
-
-func (c *nameIndexCache) get(ctx context.Context, store mailstore.Users) (*nameIndex, error) {
-	c.mu.Lock()
-	defer c.mu.Unlock()
-	if c.index != nil && time.Since(c.made) < nameIndexLife {
-		return c.index, nil
+func (d *domainUse) get(ctx context.Context, store mailstore.Inventory, domain string) (used bool, _ error) {
+	d.mu.Lock()
+	defer d.mu.Unlock()
+	if d.domain == domain && time.Since(d.asked) < domainUseLife {
+		return d.used, nil
 	}
-	users, err := store.UserList(ctx)
+	name, err := store.FirstName(ctx, "", "@"+domain)
 	if err != nil {
-		return nil, err
+		return false, err
 	}
-	index := &nameIndex{domainOf: make(map[string]string), domains: make(map[string]bool)}
-	for _, u := range users {
-		for _, name := range append([]string{u.Name}, u.Aliases...) {
-			local, domain, _ := strings.CutLast(name, "@")
-			if domain != "" {
-				index.domainOf[local] = domain
-				index.domains[domain] = true
-			}
-		}
-	}
-	c.index = index
-	c.made = time.Now()
-	return index, nil
+	d.domain = domain
+	d.used = name != ""
+	d.asked = time.Now()
+	return d.used, nil
 }

@@ -3,7 +3,6 @@ package node
 import (
 	"context"
 	"fmt"
-	"slices"
 
 	"github.com/starling-mail/starling/internal/admin/migrationplan"
 	"github.com/starling-mail/starling/internal/base/display"
@@ -27,11 +26,11 @@ func (n *storeStage) explainMissing(ctx context.Context, name string, record pla
 	if n.proxy.MayReachBackend(forms) {
 		return missing + ", and a route leads to a backend: change the route, " + remedy, nil
 	}
-	removed, err := n.local.RemovedUserList(ctx)
+	removed, err := n.local.RemovedNamed(ctx, record.User)
 	if err != nil {
 		return "", err
 	}
-	if slices.ContainsFunc(removed, func(u mailbox.RemovedUser) bool { return u.User.Name == record.User }) {
+	if len(removed) > 0 {
 		return missing + ` but can be restored: delete the account with "imapd user remove --now", ` + remedy, nil
 	}
 	deleted, err := n.wasDeleted(ctx, record)

@@ -10,6 +10,7 @@ import (
 	"github.com/emersion/go-imap/v2"
 
 	"github.com/starling-mail/starling/internal/admin"
+	"github.com/starling-mail/starling/internal/base/searchform"
 	"github.com/starling-mail/starling/internal/format/uidset"
 	"github.com/starling-mail/starling/internal/mailstore"
 	"github.com/starling-mail/starling/mailbox"
@@ -113,9 +114,9 @@ func (v *request) listDeleted(u mailbox.User) (deletedList, error) {
 		}
 	}
 	found, err := v.find(admin.MailWork{Do: admin.MailRestore, DryRun: true, User: u.Name, Keys: "ALL", Among: among}, math.MaxInt)
-	matches := wordSearch(v.query("search")) // SEARCH would tell accents apart
+	words := searchWords(v.query("search")) // SEARCH would tell accents apart
 	list.messages = slices.DeleteFunc(found.Messages, func(m foundMessage) bool {
-		return !matches(m.From + "\n" + m.Subject + "\n<" + m.MessageID + ">")
+		return len(words) > 0 && !searchform.HasAll(m.From+"\n"+m.Subject+"\n<"+m.MessageID+">", words)
 	})
 	return list, err
 }

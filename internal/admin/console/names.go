@@ -7,9 +7,8 @@ import (
 	"strings"
 	"unicode"
 
-	"golang.org/x/text/unicode/norm"
-
 	"github.com/starling-mail/starling/internal/admin/addresslist"
+	"github.com/starling-mail/starling/internal/base/searchform"
 )
 
 // namesIn returns the different names in a field, as the store would have them. Invalid ones stay as they
@@ -77,20 +76,16 @@ func (v *request) invalidName(field, typed string, err error) error {
 	return invalid(field, "“"+typed+"”: "+reason)
 }
 
-// nameSearch is wordSearch for names. Of "Name <address>", only the address counts.
-func nameSearch(text string) func(name string) bool { return wordSearch(addressIn(text)) }
+// nameSearch returns a function that reports whether a name contains all words of a text. Of "Name <address>",
+// only the address counts.
+func nameSearch(text string) func(name string) bool {
+	words := searchWords(addressIn(text))
+	return func(name string) bool { return searchform.HasAll(name, words) }
+}
 
-// wordSearch returns a function that reports whether a text contains all words of a search, in any order.
-// It ignores case, accents, apostrophes and commas.
-func wordSearch(search string) func(text string) bool {
-	words := strings.Fields(strings.ReplaceAll(searchForm(search), ",", " "))
-	return func(text string) bool {
-		if len(words) == 0 {
-			return true
-		}
-		text = searchForm(text)
-		return !slices.ContainsFunc(words, func(word string) bool { return !strings.Contains(text, word) })
-	}
+// searchWords returns the words of a search, for searchform.HasAll. Commas separate them too.
+func searchWords(text string) []string {
+	return strings.Fields(strings.ReplaceAll(searchform.Of(text), ",", " "))
 }
 
 // addressIn returns the part of a text in angle brackets, or else the whole text.
@@ -103,31 +98,11 @@ func addressIn(text string) string {
 	return text
 }
 
-// sortByName sorts a list alphabetically, with accented letters among the plain ones.
-func sortByName[T any](list []T, nameOf func(T) string) {
-	forms := make(map[string]string, len(list))
-	for _, item := range list {
-		forms[nameOf(item)] = searchForm(nameOf(item))
+// sortNames sorts names alphabetically, with accented letters among the plain ones.
+func sortNames(names []string) {
+	forms := make(map[string]string, len(names))
+	for _, name := range names {
+		forms[name] = searchform.Of(name)
 	}
-	slices.SortFunc(list, func(x, y T) int {
-		a, b := nameOf(x), nameOf(y)
-		return cmp.Or(cmp.Compare(forms[a], forms[b]), cmp.Compare(a, b))
-	})
-}
-
-// plainLetters replaces the letters that Unicode does not decompose. It removes apostrophes, of which
-// keyboards have several kinds.
-var plainLetters = strings.NewReplacer(
-	"ł", "l", "ø", "o", "đ", "d", "ı", "i", "ß", "ss", "æ", "ae", "œ", "oe",
-	"'", "", "’", "", "‘", "", "ʼ", "", "´", "", "`", "",
-)
-
-func searchForm(text string) string {
-	text = strings.Map(func(r rune) rune {
-		if unicode.Is(unicode.Mn, r) {
-			return -1
-		}
-		return unicode.ToLower(r)
-	}, norm.NFD.String(text))
-	return plainLetters.Replace(text)
+	slices.SortFunc(names, func(a, b string) int { return cmp.Or(cmp.Compare(forms[a], forms[b]), cmp.Compare(a, b)) })
 }

@@ -13,11 +13,18 @@ type pager struct {
 
 // paginate returns the requested page of a list, or the nearest one. The links have path and query.
 func paginate[T any](list []T, perPage int, requested, path string, query url.Values) ([]T, pager) {
+	p := newPager(len(list), perPage, requested, path, query)
+	rest := list[(p.Page-1)*perPage:]
+	return rest[:min(len(rest), perPage)], p
+}
+
+// newPager is paginate for a list of which only the length is at hand.
+func newPager(length, perPage int, requested, path string, query url.Values) pager {
 	link := func(page int) string {
 		query.Set("page", strconv.Itoa(page))
 		return path + "?" + query.Encode()
 	}
-	p := pager{Pages: max(1, (len(list)+perPage-1)/perPage)}
+	p := pager{Pages: max(1, (length+perPage-1)/perPage)}
 	number, _ := strconv.Atoi(requested) // 0 is the first page
 	p.Page = min(max(number, 1), p.Pages)
 	if p.Page > 1 {
@@ -26,6 +33,5 @@ func paginate[T any](list []T, perPage int, requested, path string, query url.Va
 	if p.Page < p.Pages {
 		p.Next = link(p.Page + 1)
 	}
-	rest := list[(p.Page-1)*perPage:]
-	return rest[:min(len(rest), perPage)], p
+	return p
 }

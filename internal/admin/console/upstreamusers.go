@@ -26,7 +26,7 @@ type connectedUser struct {
 
 // findUpstreamUsers returns nil if there are no backends. has reports whether a name matches the
 // search.
-func (v *request) findUpstreamUsers(search string, has func(name string) bool, local []admin.User) (*upstreamUsers, error) {
+func (v *request) findUpstreamUsers(search string, has func(name string) bool) (*upstreamUsers, error) {
 	if v.o.Admin.Director == nil {
 		return nil, nil
 	}
@@ -51,22 +51,47 @@ func (v *request) findUpstreamUsers(search string, has func(name string) bool, l
 		return nil, err
 	}
 	found.Unanswered = strings.Join(v.withMissing(unanswered), ", ")
-	for _, u := range local {
-		delete(byName, u.Name)
-	}
+	maps.DeleteFunc(byName, func(name string, _ connectedUser) bool { return v.hasNoBackend(name) })
 	found.Found = len(byName)
 	names := slices.Collect(maps.Keys(byName))
-	sortByName(names, func(name string) string { return name })
-	for _, name := range names[:min(len(names), usersPerPage)] {
-		found.Connected = append(found.Connected, byName[name])
+	sortNames(names)
+	for _, name := range names {
+		if len(found.Connected) == usersPerPage {
+			break
+		}
+		listed, err := v.isLocalUser(name) // for example for app passwords
+		if err != nil {
+			return nil, err
+		}
+		if listed {
+			found.Found--
+			delete(byName, name)
+		} else {
+			found.Connected = append(found.Connected, byName[name])
+		}
 	}
 
 	name, err := v.o.Admin.Names.Normalize(search)
 	isName := search != "" && err == nil
-	if isName && !slices.Contains(names, name) && v.mayBeOnUpstream(name) {
+	if isName && byName[name].Clients == 0 && v.mayBeOnUpstream(name) {
 		found.Exact = name
 	}
 	return &found, nil
+}
+
+// hasNoBackend reports whether the routes leave a user to the built-in store. It asks no database.
+func (v *request) hasNoBackend(name string) bool {
+	route := v.o.Admin.LoginRoute
+	return v.o.Operator == nil && route != nil && route(name).Upstream == ""
+}
+
+// isLocalUser reports whether the list of local users has a name.
+func (v *request) isLocalUser(name string) (bool, error) {
+	if v.o.Operator != nil {
+		return false, nil
+	}
+	users, err := v.do(admin.ListUsers{Named: name})
+	return len(users) > 0 && users[0].Name == name, err
 }
 
 // mayBeOnUpstream reports whether a backend serves a name. If its lookup or pool fails, the user's

@@ -1,16 +1,13 @@
 package console
 
 import (
-	"cmp"
 	"net/http"
 	"net/url"
-	"slices"
-	"sync"
-
-	"golang.org/x/sync/errgroup"
+	"strconv"
 
 	"github.com/starling-mail/starling/internal/admin"
 	"github.com/starling-mail/starling/internal/auth"
+	"github.com/starling-mail/starling/internal/mailstore"
 	"github.com/starling-mail/starling/mailbox"
 )
 
@@ -38,14 +35,6 @@ type userRow struct {
 }
 
 func (v *request) users() error {
-	var all []admin.User
-	var err error
-	if v.o.Operator == nil {
-		all, err = v.do(admin.ListUsers{})
-	}
-	if err != nil {
-		return err
-	}
 	page := usersPage{
 		Search: v.query("search"),
 		Sort:   v.query("sort"),
@@ -55,33 +44,13 @@ func (v *request) users() error {
 		page.New = v.r.PostForm
 	}
 	has := nameSearch(page.Search)
-	page.Upstream, err = v.findUpstreamUsers(addressIn(page.Search), has, all)
-	if err != nil {
-		return err
-	}
-	found := slices.DeleteFunc(all, func(u admin.User) bool { return !has(u.Name) && !slices.ContainsFunc(u.Aliases, has) })
-	sortByName(found, func(u admin.User) string { return u.Name })
-	switch page.Sort {
-	case "storage":
-		err = v.sortByStorage(found)
-	case "login":
-		slices.SortStableFunc(found, func(a, b admin.User) int { return b.LastLogin.At.Compare(a.LastLogin.At) })
+	var err error
+	page.Upstream, err = v.findUpstreamUsers(addressIn(page.Search), has)
+	if err == nil && v.o.Operator == nil {
+		err = v.findLocalUsers(&page)
 	}
 	if err != nil {
 		return err
-	}
-	page.Found = len(found)
-	query := url.Values{"search": {page.Search}, "sort": {page.Sort}}
-	found, page.pager = paginate(found, usersPerPage, v.r.FormValue("page"), "/users", query)
-	for _, u := range found {
-		q, err := v.quotaOf(u.Name)
-		if mailbox.KindOf(err) == mailbox.NonExistent {
-			continue // removed meanwhile
-		}
-		if err != nil {
-			return err
-		}
-		page.Users = append(page.Users, userRow{u, q})
 	}
 	if page.Search != "" {
 		page.Refusals, page.Unanswered, err = v.refusals(has)
@@ -96,27 +65,40 @@ func (v *request) users() error {
 	return v.show("users", "Users", page)
 }
 
-// sortByStorage sorts users by the size of their mail, the largest first.
-func (v *request) sortByStorage(users []admin.User) error {
-	sizes := make(map[mailbox.AccountID]int64, len(users))
-	var mu sync.Mutex
-	var reads errgroup.Group
-	reads.SetLimit(16) // a database on another machine answers them together
-	for _, u := range users {
-		reads.Go(func() error {
-			q, err := v.o.Admin.Store.Quota(v.r.Context(), u.Account)
-			if mailbox.KindOf(err) == mailbox.NonExistent {
-				return nil // removed meanwhile
-			}
-			mu.Lock()
-			defer mu.Unlock()
-			sizes[u.Account] = q.Usage.Storage
-			return err
-		})
+// findLocalUsers fills in the requested page of the users who match the search.
+func (v *request) findLocalUsers(page *usersPage) error {
+	const lastPage = 1 << 20 // keeps the limit from overflowing
+	requested := v.r.FormValue("page")
+	number, _ := strconv.Atoi(requested) // 0 is the first page
+	search := mailstore.UserSearch{Words: searchWords(addressIn(page.Search)), Limit: min(max(number, 1), lastPage) * usersPerPage}
+	switch page.Sort {
+	case "storage":
+		search.Order = mailstore.ByStorage
+	case "login":
+		search.Order = mailstore.ByLastLogin
 	}
-	err := reads.Wait()
-	slices.SortStableFunc(users, func(a, b admin.User) int { return cmp.Compare(sizes[b.Account], sizes[a.Account]) })
-	return err
+	found, err := v.o.Admin.Store.SearchUsers(v.r.Context(), search)
+	if err != nil {
+		return err
+	}
+	page.Found = found.Total
+	page.pager = newPager(found.Total, usersPerPage, requested, "/users", url.Values{"search": {page.Search}, "sort": {page.Sort}})
+	earlier := min((page.Page-1)*usersPerPage, len(found.First))
+	for _, m := range found.First[earlier:] {
+		users, err := v.do(admin.ListUsers{Named: m.Name})
+		if err != nil {
+			return err
+		}
+		q, err := v.quotaOf(m.Name)
+		if len(users) == 0 || mailbox.KindOf(err) == mailbox.NonExistent {
+			continue // removed meanwhile
+		}
+		if err != nil {
+			return err
+		}
+		page.Users = append(page.Users, userRow{users[0], q})
+	}
+	return nil
 }
 
 // audit logs a command of an administrator, or a change that users make to their own accounts.

@@ -57,6 +57,14 @@ func (s *Store) ACLOf(ctx context.Context, accounts []mailbox.AccountID) (mailbo
 	return acl, err
 }
 
+// ACLFor implements mailstore.ACLs.
+func (s *Store) ACLFor(ctx context.Context, user mailbox.AccountID) (mailbox.ACL, error) {
+	acl, err := s.ACL(ctx)
+	acl.Grants = slices.DeleteFunc(acl.Grants, func(g mailbox.Grant) bool { return g.To.Group == "" && g.To.User != user })
+	acl.Members = slices.DeleteFunc(acl.Members, func(m mailbox.Member) bool { return m.User != user })
+	return acl, err
+}
+
 // GrantsOn implements mailstore.ACLs.
 func (s *Store) GrantsOn(ctx context.Context, box mailbox.ID) ([]mailbox.Grant, error) {
 	acl, err := s.ACL(ctx)

@@ -226,12 +226,27 @@ type Entry struct {
 	Names []string
 }
 
+const entryQuery = `SELECT d.account, d.username, d.shard, d.state, coalesce(d.moving, ''),
+		ARRAY(SELECT n.name FROM directory_names n WHERE n.account = d.account ORDER BY n.name)
+	FROM directory d `
+
+func (e *Entry) columns() []any { return append(e.Place.columns(), &e.Names) }
+
 // Entries returns all entries.
 func (d Directory) Entries(ctx context.Context) (list []Entry, err error) {
-	const query = `SELECT d.account, d.username, d.shard, d.state, coalesce(d.moving, ''),
-			ARRAY(SELECT n.name FROM directory_names n WHERE n.account = d.account ORDER BY n.name)
-		FROM directory d ORDER BY d.username`
-	columns := func(e *Entry) []any { return append(e.columns(), &e.Names) }
-	err = d.s.rows(ctx, "read directory", query, records.Collect(&list, columns))
+	err = d.s.rows(ctx, "read directory", entryQuery+`ORDER BY d.username`, records.Collect(&list, (*Entry).columns))
 	return list, err
+}
+
+// EntryNamed is FindName for an Entry.
+func (d Directory) EntryNamed(ctx context.Context, name string) (e Entry, err error) {
+	const op = "find account"
+	if records.Text(name) {
+		const query = entryQuery + `WHERE d.account = (SELECT account FROM directory_names WHERE name = $1)`
+		err = d.s.rows(ctx, op, query, records.Into(e.columns()...), name)
+	}
+	if err == nil && e.Account.IsZero() {
+		return e, refuse(mailbox.NonExistent, op, "no such account")
+	}
+	return e, err
 }

@@ -2,6 +2,7 @@ package records
 
 import (
 	"context"
+	"encoding/json"
 	"slices"
 	"time"
 
@@ -119,9 +120,24 @@ func ClearRemoved(s *Store, t Tx, now time.Time) (more bool, err error) {
 }
 
 // RemovedUserList implements mailstore.RemovedUsers.
-func (s *Store) RemovedUserList(ctx context.Context) (list []mailbox.RemovedUser, err error) {
-	const query = `SELECT r.at, r.owner, a.storage, a.messages
-		FROM removed_accounts r JOIN accounts a ON a.account = r.account
+func (s *Store) RemovedUserList(ctx context.Context) ([]mailbox.RemovedUser, error) {
+	return s.removedUsers(ctx, "")
+}
+
+// RemovedNamed implements mailstore.RemovedUsers.
+func (s *Store) RemovedNamed(ctx context.Context, name string) ([]mailbox.RemovedUser, error) {
+	quoted, err := json.Marshal(name) // as in semantics.Owner.Format
+	if err != nil {
+		return nil, err
+	}
+	list, err := s.removedUsers(ctx, `WHERE `+contains("r.owner", "$1"), string(quoted))
+	return slices.DeleteFunc(list, func(u mailbox.RemovedUser) bool { return u.User.Name != name }), err
+}
+
+// removedUsers returns the removed users whom a WHERE clause selects.
+func (s *Store) removedUsers(ctx context.Context, where string, args ...any) (list []mailbox.RemovedUser, err error) {
+	query := `SELECT r.at, r.owner, a.storage, a.messages
+		FROM removed_accounts r JOIN accounts a ON a.account = r.account ` + where + `
 		ORDER BY r.at, r.account`
 	err = s.rows(ctx, "list removed users", query, func(r Row) error {
 		var u mailbox.RemovedUser
@@ -135,7 +151,7 @@ func (s *Store) RemovedUserList(ctx context.Context) (list []mailbox.RemovedUser
 		u.Until = u.Removed.Add(s.o.RemovedRetention)
 		list = append(list, u)
 		return err
-	})
+	}, args...)
 	return list, err
 }
 

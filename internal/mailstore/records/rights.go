@@ -30,6 +30,19 @@ func (s *Store) ACLOf(ctx context.Context, accounts []mailbox.AccountID) (mailbo
 	return acl, err
 }
 
+// ACLFor implements mailstore.ACLs.
+func (s *Store) ACLFor(ctx context.Context, user mailbox.AccountID) (mailbox.ACL, error) {
+	const ofMember = ` WHERE g.member = $1`
+	var acl mailbox.ACL
+	var noAccount mailbox.AccountID // stands for groups and names
+	list := []Statement{s.grants(&acl, ofMember, noAccount[:])}
+	if !user.IsZero() {
+		list = append(list, s.grants(&acl, ofMember, user[:]), s.members(&acl, ofMember, user[:]))
+	}
+	err := s.db.Read(ctx, "read rights", list...)
+	return acl, err
+}
+
 // GrantsOn implements mailstore.ACLs.
 func (s *Store) GrantsOn(ctx context.Context, box mailbox.ID) ([]mailbox.Grant, error) {
 	var acl mailbox.ACL

@@ -18,6 +18,40 @@ func (s *Store) UserCount(ctx context.Context) (sum int64, err error) {
 	return sum, err
 }
 
+// SearchUsers implements mailstore.Inventory.
+func (s *Store) SearchUsers(ctx context.Context, search mailstore.UserSearch) (mailstore.UserMatches, error) {
+	moves, err := s.directory().Moves(ctx)
+	if err == nil && len(moves) > 0 { // as in mergeUsers
+		err = s.finishMoves(ctx)
+	}
+	if err != nil {
+		return mailstore.UserMatches{}, err
+	}
+	ranking := mailstore.UserRanking{Limit: search.Limit}
+	total := 0
+	err = s.each("search users", func(p *postgres.Store) error {
+		found, err := p.SearchUsers(ctx, search)
+		for _, m := range found.First {
+			ranking.Add(m)
+		}
+		total += found.Total
+		return err
+	})
+	return mailstore.UserMatches{First: ranking.First(), Total: total}, err
+}
+
+// FirstName implements mailstore.Inventory.
+func (s *Store) FirstName(ctx context.Context, prefix, suffix string) (first string, err error) {
+	err = s.each("find name", func(p *postgres.Store) error {
+		name, err := p.FirstName(ctx, prefix, suffix)
+		if name != "" && (first == "" || name < first) {
+			first = name
+		}
+		return err
+	})
+	return first, err
+}
+
 // QuotaList implements mailstore.Inventory.
 func (s *Store) QuotaList(ctx context.Context) (map[mailbox.AccountID]mailbox.Quota, error) {
 	return fromAllShards(s, "list quotas", func(p *postgres.Store) (map[mailbox.AccountID]mailbox.Quota, error) {

@@ -10,9 +10,19 @@ import (
 )
 
 // RemovedUserList implements mailstore.RemovedUsers. It needs all shards.
-func (s *Store) RemovedUserList(ctx context.Context) (list []mailbox.RemovedUser, err error) {
+func (s *Store) RemovedUserList(ctx context.Context) ([]mailbox.RemovedUser, error) {
+	return s.mergeRemoved(func(store *postgres.Store) ([]mailbox.RemovedUser, error) { return store.RemovedUserList(ctx) })
+}
+
+// RemovedNamed implements mailstore.RemovedUsers. It needs all shards.
+func (s *Store) RemovedNamed(ctx context.Context, name string) ([]mailbox.RemovedUser, error) {
+	return s.mergeRemoved(func(store *postgres.Store) ([]mailbox.RemovedUser, error) { return store.RemovedNamed(ctx, name) })
+}
+
+// mergeRemoved calls find for all shards, and sorts the results by the time of the removal.
+func (s *Store) mergeRemoved(find func(*postgres.Store) ([]mailbox.RemovedUser, error)) (list []mailbox.RemovedUser, err error) {
 	err = s.each("list removed users", func(store *postgres.Store) error {
-		part, err := store.RemovedUserList(ctx)
+		part, err := find(store)
 		list = append(list, part...)
 		return err
 	})

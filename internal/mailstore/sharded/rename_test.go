@@ -1,6 +1,7 @@
 package sharded
 
 import (
+	"errors"
 	"testing"
 
 	"github.com/starling-mail/starling/internal/mailstore"
@@ -59,6 +60,12 @@ func TestUnfinishedRename(t *testing.T) {
 func TestSettleUsers(t *testing.T) {
 	for way, finish := range map[string]func(*testing.T, *Store) error{
 		"repetition": func(t *testing.T, s *Store) error { return s.SettleUsers(t.Context()) },
+		"repetition by name": func(t *testing.T, s *Store) (err error) {
+			for _, name := range []string{"ada", "bob", "eve", "nobody"} {
+				err = errors.Join(err, s.SettleUser(t.Context(), name))
+			}
+			return err
+		},
 		"repair": func(t *testing.T, s *Store) error {
 			return s.Check(t.Context(), mailstore.CheckOptions{Repair: true}, func(f mailstore.Finding) {
 				if !f.Repaired {
