@@ -28,6 +28,8 @@ type base struct {
 	// server is for the few callbacks of an early stage that need a later one, such as the answers
 	// to other nodes. It is nil until all stages are built, and always nil in a subcommand.
 	server atomic.Pointer[Server]
+
+	observeSQL func(sql string, steps int) // see Options
 }
 
 func newBase(c *config.Config, log zerolog.Logger) *base {

@@ -29,6 +29,8 @@ type Options struct {
 	Shared *SharedStore
 	// UpstreamLogin, if set, receives a backend's capabilities after each login there.
 	UpstreamLogin func(imap.CapSet)
+
+	observeSQL func(sql string, steps int) // for tests; see sqlite.Options.Observe
 }
 
 // ErrStopped is the error of Start if its context ends before the store is open.
@@ -50,6 +52,7 @@ func Start(ctx context.Context, c *config.Config, o Options) (_ *Server, err err
 	}
 	b := newBase(c, o.Log)
 	b.ownListeners = o.Listeners
+	b.observeSQL = o.observeSQL
 	if o.Shared != nil { // the nodes have one data directory, and would disturb each other's writes
 		b.addressFile += "-" + c.Cluster.Name
 	}

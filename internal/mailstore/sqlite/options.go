@@ -88,6 +88,8 @@ type Options struct {
 	Files fs.Files
 	// VFS names SQLite's interface to the operating system; "": the default one.
 	VFS string
+	// Observe, if set, lets a test measure the work of statements; see sqlite3.Conn.Observe.
+	Observe func(sql string, steps int)
 
 	largeCopy  int // a COPY or MOVE of this many messages or more is a largeCopy; default 500, fewer in tests
 	bundleSize int // messages in a new bundle; default 128, fewer in tests

@@ -244,6 +244,7 @@ func (s *Store) connect(cache int) (*sqlite3.Conn, error) {
 	if err != nil {
 		return nil, err
 	}
+	c.Observe = s.o.Observe
 	if err := execAll(c,
 		"PRAGMA busy_timeout = 5000",
 		"PRAGMA journal_mode = WAL",

@@ -20,6 +20,10 @@ import (
 // A Conn is one connection to a database. Only one goroutine at a time may use it and its
 // statements, but any goroutine may call Interrupt.
 type Conn struct {
+	// Observe, if set, is called after each run of a statement, with its number of steps in SQLite's virtual
+	// machine. Each row that the statement visits takes a few steps.
+	Observe func(sql string, steps int)
+
 	tls   *libc.TLS
 	db    uintptr
 	live  sync.Mutex // held by Close and by Interrupt

@@ -115,6 +115,11 @@ func (s *Stmt) Step() (bool, error) {
 // in memory that belongs to the statement.
 func (s *Stmt) Reset() {
 	lib.Xsqlite3_reset(s.c.tls, s.p)
+	if s.c.Observe != nil {
+		const andClear = 1
+		steps := lib.Xsqlite3_stmt_status(s.c.tls, s.p, lib.SQLITE_STMTSTATUS_VM_STEP, andClear)
+		s.c.Observe(libc.GoString(lib.Xsqlite3_sql(s.c.tls, s.p)), int(steps))
+	}
 }
 
 // Int returns column i, counted from 0, as a number; NULL is 0.
