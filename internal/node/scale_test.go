@@ -46,7 +46,7 @@ var unmeasured = map[string]string{
 	"concerns all users, or the whole store": `ListQuotas ListRemoved ListGroups ListSharedQuotas RenameDomain ListGrants
 		ListWatches CheckStore Erase ResumeCleanup StoreFormat BackUp BackupChecked RestoreUserFrom`,
 	"needs shards": "MoveAccount ShardOf",
-	"needs backends": `CheckGrant GetAccessToken PutGrant RemoveGrant ListServers ChangeServer GetDrainWait ServerOf MoveToServer
+	"needs backends": `CheckGrant GetAccessToken PutGrant RemoveGrant ListServers ChangeServer GetDrainWait GetWithdrawal ServerOf MoveToServer
 		DropDecisions BeginMigration ListMigrations ExplainMigration CountMigrations ContinueMigration`,
 	"concerns no user's rows": `Trace GetCluster Reload DrainDefaults Drain Admit Leave Rebalance ListKeys AddKey UseKey RemoveKey
 		ChangeEventGroup RemoveEventGroup GetDead RedeliverDead RemoveDead ClaimScriptLink`,
@@ -280,6 +280,10 @@ func (c *crowd) manageMail() {
 	c.do(admin.DeleteScript{User: user, Name: "main"})
 	c.do(admin.GetScripts{User: user})
 	c.do(admin.GetForwardings{User: user})
+	c.do(admin.GetSettings{User: user})
+	c.do(admin.SetVacation{User: user})
+	c.do(admin.SetForwarding{User: user})
+	c.do(admin.StopForwardings{User: user})
 	c.each(admin.ListScripts{User: user})
 	c.do(admin.MarkScriptsExported{User: crowdAdmin})
 
