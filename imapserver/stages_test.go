@@ -197,3 +197,49 @@ func serveRecorded(t *testing.T, credential mailbox.Credential) (*imaptest.Liste
 	})
 	return ln, &frontends.Stages, store, server
 }
+
+// commandCount returns the attempts at the stage Command.
+func commandCount(stages *clientstage.Recorder) clientstage.Count {
+	for _, count := range stages.Counts() {
+		if count.Stage == clientstage.Command {
+			return count
+		}
+	}
+	return clientstage.Count{}
+}
+
+// TestStaleFoldersAreNoFailure: only a missing INBOX is one.
+func TestStaleFoldersAreNoFailure(t *testing.T) {
+	for _, command := range []string{"SELECT Gone", "STATUS Gone (MESSAGES)", "EXAMINE &invalid", "APPEND a//b {1+}\r\nx", "COPY 1:* &invalid"} {
+		synctest.Test(t, func(t *testing.T) {
+			testwait.LimitBubble(t)
+			ln, stages, _, _ := serveRecorded(t, nil)
+			c := ln.Connect()
+			defer c.Close()
+			c.Send("a LOGIN alice secret\r\na APPEND INBOX {1+}\r\nx\r\na SELECT INBOX\r\na " + command + "\r\n")
+			synctest.Wait()
+			if got := commandCount(stages).Attempts; got[clientstage.Aborted] != 1 || got[clientstage.Refused]+got[clientstage.Failed] != 0 {
+				t.Errorf("%q: got %v", command, got)
+			}
+		})
+	}
+}
+
+// TestSlowUploadsAreNoSymptom: the time that a client takes does not count.
+func TestSlowUploadsAreNoSymptom(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		testwait.LimitBubble(t)
+		ln, stages, _, _ := serveRecorded(t, nil)
+		for _, user := range []string{"alice", "bob"} {
+			c := ln.Connect()
+			defer c.Close()
+			c.Send("a LOGIN " + user + " secret\r\na APPEND INBOX {2+}\r\nx")
+			time.Sleep(clientstage.HangAfter)
+			c.Send("y\r\n")
+			synctest.Wait()
+		}
+		if got := stages.Symptoms(); len(got) > 0 || commandCount(stages).Attempts[clientstage.OK] != 2 {
+			t.Errorf("got %+v after %v", got, commandCount(stages).Attempts)
+		}
+	})
+}

@@ -62,7 +62,7 @@ func (f *Frontend) remedyFor(limit error) string {
 
 // UserFullResult returns the result of a login that Frontend.Login has refused.
 func UserFullResult() clientstage.Result {
-	return clientstage.Result{Outcome: clientstage.Refused, Err: UserFull, Remedy: "Raise imap.max_per_user."}
+	return clientstage.Result{Outcome: clientstage.Refused, Severe: true, Err: UserFull, Remedy: "Raise imap.max_per_user."}
 }
 
 // recordAcceptError records that a listener cannot take connections.
@@ -160,6 +160,7 @@ func (f *Frontend) recordYield(uc *unauthenticatedClient) {
 	}
 	result := clientstage.Result{
 		Outcome: clientstage.Refused,
+		Severe:  true,
 		Err:     fmt.Errorf("disconnected before the login: %w", uc.limit),
 		Remedy:  f.remedyFor(uc.limit),
 	}

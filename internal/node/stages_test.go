@@ -86,7 +86,7 @@ func TestStatusOfStagesWithoutKnownCause(t *testing.T) {
 	for _, user := range users {
 		imapSession(t, s, "LOGIN "+user+" right-password", "EXAMINE INBOX", "EXPUNGE", "EXPUNGE")
 	}
-	awaitProblem(t, s, "stage_down imap command: 127.0.0.1: EXPUNGE: NO")
+	awaitProblem(t, s, "stage_failing imap command: 127.0.0.1: EXPUNGE: NO")
 	imapSession(t, s, "LOGIN ada right-password", "SELECT INBOX", "EXPUNGE")
 	testwait.Until(t, "a success ends the problem", hasNo("imap command"))
 
@@ -98,26 +98,7 @@ func TestStatusOfStagesWithoutKnownCause(t *testing.T) {
 			return strings.HasPrefix(imapSession(t, s, "LOGIN "+user+" right-password"), "t NO")
 		})
 	}
-	awaitProblem(t, s, "stage_down imap login: 127.0.0.1: NO [AUTHENTICATIONFAILED]")
-}
-
-// TestStatusOfRemovedUsers: their clients keep trying, while most users stay connected.
-func TestStatusOfRemovedUsers(t *testing.T) {
-	s := runningNode(t, "")
-	users := strings.Fields("ada bob cat dan eve fay")
-	addUsers(t, s, users...)
-	for _, user := range users {
-		imapSession(t, s, "LOGIN "+user+" right-password")
-	}
-	for _, user := range users[:3] {
-		if err := s.admin.Accounts.SetPassword(t.Context(), user, "another-password"); err != nil {
-			t.Fatal(err)
-		}
-		testwait.Until(t, "the old password is refused", func() bool {
-			return strings.HasPrefix(imapSession(t, s, "LOGIN "+user+" right-password"), "t NO")
-		})
-	}
-	awaitProblem(t, s, "stage_failing imap login")
+	awaitProblem(t, s, "stage_failing imap login: 127.0.0.1: NO [AUTHENTICATIONFAILED]")
 }
 
 // TestStatusOfMovedLoadBalancer: its headers come from an unlisted address, and name known clients.

@@ -75,7 +75,7 @@ func (s *Server) gatherFacts(stored storedFacts) *status.Facts {
 
 // symptoms returns the symptoms of the clients, with their extents among all users of the node.
 func (s *Server) symptoms() []clientstage.Symptom {
-	symptoms := s.symptomsByBackend()
+	symptoms := s.frontends.Stages.SymptomsBy(s.newPlaceFinder())
 	clientstage.Weigh(symptoms, sync.OnceValue(s.someConnectedUsers))
 	return symptoms
 }
@@ -86,9 +86,10 @@ func (s *Server) someConnectedUsers() []string {
 	return mapped(s.imap.Connections(imapserver.Selection{}, 0, sample), func(c imapserver.Connection) string { return c.User })
 }
 
-func (s *Server) symptomsByBackend() []clientstage.Symptom {
+// newPlaceFinder returns a function that finds the backend of a user, and the server if that is in a pool.
+func (s *Server) newPlaceFinder() func(user string) clientstage.Place {
 	if s.upstreams == nil {
-		return s.frontends.Stages.Symptoms()
+		return func(string) clientstage.Place { return clientstage.Place{} }
 	}
 	// A lookup can give a user a name that the backend's patterns do not match.
 	inUse := sync.OnceValue(func() map[string]string {
@@ -98,13 +99,13 @@ func (s *Server) symptomsByBackend() []clientstage.Symptom {
 		}
 		return upstreams
 	})
-	return s.frontends.Stages.SymptomsBy(func(user string) string {
+	return func(user string) clientstage.Place {
 		u := s.proxy.UpstreamOf(user)
 		if u == nil {
-			return inUse()[user]
+			return clientstage.Place{Group: inUse()[user]}
 		}
-		return cmp.Or(inUse()[user], u.Name)
-	})
+		return clientstage.Place{Group: cmp.Or(inUse()[user], u.Name), Server: s.proxy.LikelyPoolServer(u, user)}
+	}
 }
 
 func (s *Server) addCounters(f *status.Facts) {

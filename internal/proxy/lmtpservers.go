@@ -57,6 +57,15 @@ func (p *Proxy) calloutStatus(s *health.Server) callout.Status {
 	return p.callouts.Status(address)
 }
 
+// LikelyPoolServer predicts the IMAP address of a user's server in a pool. It asks no other node, and returns ""
+// outside of pools.
+func (p *Proxy) LikelyPoolServer(u *config.Upstream, name string) string {
+	if len(u.Servers) == 0 {
+		return ""
+	}
+	return p.director.LikelyServer(u.Name, p.likelyPoolKey(u, name))
+}
+
 // LikelyLMTPAddress predicts the server for a recipient's next mail. It asks neither a lookup nor another
 // node, and may return "".
 func (p *Proxy) LikelyLMTPAddress(c callout.Candidate) string {
@@ -70,7 +79,7 @@ func (p *Proxy) LikelyLMTPAddress(c callout.Candidate) string {
 		return ""
 	case service.host != "":
 	case len(u.Servers) > 0:
-		member := p.director.LikelyServer(u.Name, p.likelyPoolKey(u, c.Name))
+		member := p.LikelyPoolServer(u, c.Name)
 		if member == "" {
 			return ""
 		}

@@ -397,6 +397,14 @@ func isPlaintext(err error) bool {
 	return ok
 }
 
+const submissionRemedy = "Check the backend's log. The usual causes are a milter, the authentication service and a per-client limit."
+
+// isPolicyRefusal reports whether a server has deferred a login without blaming itself.
+func isPolicyRefusal(err error) bool {
+	refusal, ok := errors.AsType[health.LoginRefusal](err)
+	return ok && refusal.IsPolicy()
+}
+
 // isSilent reports whether a service accepts connections, but sends no greeting.
 func isSilent(s health.Status) bool {
 	err, ok := errors.AsType[net.Error](s.Err)
@@ -449,6 +457,9 @@ func serviceProblem(b *BackendFacts, s health.Status) Problem {
 		users = slices.Concat(b.Users, b.TurnedAway)
 	case failedToConnect && s.Outcome != health.Failed:
 		p = newProblem(BackendUnreachable, name, "The backend %s is unreachable for %s.", name, service)
+	case isPolicyRefusal(s.Err) && len(s.Accounts) < clientstage.MinRefusedUsers:
+		p = newProblem(UsersFailing, name, "The backend %s defers %s.", name, service)
+		p.Remedy = submissionRemedy
 	default:
 		p = newProblem(BackendFailing, name, "The backend %s answers, but %s fail.", name, service)
 		if s.SparesSessions {
@@ -460,7 +471,7 @@ func serviceProblem(b *BackendFacts, s health.Status) Problem {
 			p.Remedy = fmt.Sprintf(`Check the backend's user database. If you have removed these users, run "imapd upstream up %s".`, name)
 		}
 		if s.Service == health.Submission {
-			p.Remedy = "Check the backend's log. The usual causes are a milter, the authentication service and a per-client limit."
+			p.Remedy = submissionRemedy
 		}
 	}
 	switch {

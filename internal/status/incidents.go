@@ -26,7 +26,7 @@ func describeIncident(b *BackendFacts, kind health.Incident, accounts []string) 
 	case health.PasswordRefused:
 		// A few users may have been removed, or have changed their passwords.
 		class := UsersFailing
-		if len(accounts) > clientstage.Bystanders(b.Users, accounts) {
+		if len(accounts) >= clientstage.MinRefusedUsers {
 			class = BackendFailing
 		}
 		p = newProblem(class, name, "The backend %s refuses passwords that used to work.", name)

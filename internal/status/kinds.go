@@ -315,7 +315,7 @@ var classes = []class{{
 	remedy: "Renew the certificate. The node loads the new file automatically.",
 }, {
 	kind: MTAFailing, severity: Warning, section: "filters-cannot-send-mail",
-	impact: "Mail that filters redirect is kept instead, after up to an hour in the MTA's queue. " +
+	impact: "Mail that filters redirect is kept instead, at once or after up to an hour in the MTA's queue. " +
 		"Vacation replies and notifications are not sent.",
 	remedy: "Search the MTA's log for the reply, and check its restrictions and milters for mail from the node.",
 }, {

@@ -318,9 +318,9 @@ func TestCauseExplainsOnlyItsUpstream(t *testing.T) {
 			n := newTestNode(t)
 			n.Time = time.Now()
 			n.Backends = []BackendFacts{backend(health.Status{Service: health.IMAP, State: health.Unreachable, Outcome: health.Refused})}
-			n.Symptoms = stages.SymptomsBy(func(user string) string {
+			n.Symptoms = stages.SymptomsBy(func(user string) clientstage.Place {
 				_, upstream, _ := strings.Cut(user, "@")
-				return upstream
+				return clientstage.Place{Group: upstream}
 			})
 			problems := n.want(test.want)
 			if named := problems[0].Stages != nil; named != (test.onMail > 0) {
@@ -403,5 +403,30 @@ func TestSessionsThatHang(t *testing.T) {
 				t.Errorf("beside %s, in IDLE %t: got %+v, want severity %s", others, inIdle, p, want)
 			}
 		}
+	}
+}
+
+type policyRefusal struct{ error }
+
+func (policyRefusal) IsPolicy() bool { return true }
+
+// TestRefusalsAtABackend: it takes many users to make them critical, unless the backend blames itself.
+func TestRefusalsAtABackend(t *testing.T) {
+	for users, want := range map[int]string{clientstage.MinRefusedUsers - 1: "users_failing", clientstage.MinRefusedUsers: "backend_failing"} {
+		refusals := health.Refusals{Err: errors.New("the cause")}
+		for i := range users {
+			refusals.Accounts = append(refusals.Accounts, fmt.Sprint("user", i))
+		}
+		n := newTestNode(t)
+		n.Backends = []BackendFacts{backend()}
+		n.Backends[0].Symptoms.Incidents = map[health.Incident]health.Refusals{health.PasswordRefused: refusals}
+		n.want(want)
+
+		deferred := health.Status{Service: health.Submission, State: health.Failing, Accounts: refusals.Accounts, Err: policyRefusal{refusals.Err}}
+		n.Backends = []BackendFacts{backend(deferred)}
+		n.want(want)
+		deferred.Err = refusals.Err
+		n.Backends = []BackendFacts{backend(deferred)}
+		n.want("backend_failing")
 	}
 }

@@ -47,6 +47,7 @@ type Decoder struct {
 	stringOctets int    // of this command's strings so far, without literals
 	lists        int    // this command's sets of several ranges so far
 	isKept       bool   // the command's arguments outlast it
+	namesInbox   bool   // see NamesInbox
 	seg          []byte // current line without its end; points into r's buffer, or is equal to longLine
 	pos          int    // index of the next octet in seg
 	longLine     []byte // buffer for a line that is longer than r's buffer
@@ -88,6 +89,7 @@ func (d *Decoder) Command() (Command, error) {
 	if err := d.Discard(); err != nil {
 		return cmd, err
 	}
+	d.namesInbox = false
 	err := d.next()
 	_, tooBig := errors.AsType[*TooBigError](err)
 	if err != nil && !tooBig {

@@ -175,8 +175,12 @@ func (d *Decoder) mailbox() string {
 	if !ok {
 		name += "\xff"
 	}
+	d.namesInbox = name == "INBOX"
 	return ExchangeSeparator(name, d.Delimiter)
 }
+
+// NamesInbox reports whether the last mailbox that was read of the current command is INBOX.
+func (d *Decoder) NamesInbox() bool { return d.namesInbox }
 
 // spMailbox reads a space and a mailbox name.
 func (d *Decoder) spMailbox() string {

@@ -11,6 +11,7 @@ import (
 // A tally sums up failures.
 type tally struct {
 	clients   int // users or addresses
+	severe    int // those of them whose failure isSevere
 	attempts  int
 	users     map[string]bool
 	addresses map[netip.Addr]bool
@@ -26,6 +27,9 @@ func (t *tally) add(s failure, users ...string) {
 		t.first = s.first
 	}
 	t.clients++
+	if s.isSevere() {
+		t.severe++
+	}
 	t.attempts += s.count
 	for _, user := range users {
 		t.users[user] = true
@@ -47,8 +51,9 @@ func (t *tally) countBlocked(address netip.Addr) {
 
 // evidence has the failures at one stage. A failure can be in several tallies.
 type evidence struct {
-	known, knownFailed, hung tally // the latter two are parts of known
-	unrefuted                tally // the part of known for which no callout has shown that the server works
+	known                     tally
+	knownFailed, severe, hung tally // parts of known
+	unrefuted                 tally // the part of known for which no callout has shown that the server works
 
 	overQuota  tally // these are in no other tally
 	faults     tally // server errors and hangs that scanners and guessers do not usually have
@@ -73,6 +78,13 @@ func (h *history) latest(now time.Time, slow bool) (failure, bool) {
 		}
 	}
 	return failure{}, false
+}
+
+// wasRefused reports whether the latest attempt within Window was an ordinary refusal. Servers delay the logins
+// after one on purpose. h may be nil.
+func (h *history) wasRefused(now time.Time) bool {
+	s, failed := h.latest(now, false)
+	return failed && !s.isSevere()
 }
 
 // gatherLasting sorts the failures, or the slow attempts, that no success has ended.
@@ -166,7 +178,13 @@ func (e *evidence) addKnown(s failure, users []string) {
 	if s.Outcome == Failed {
 		e.knownFailed.add(s, users...)
 	}
+	if s.isSevere() {
+		e.severe.add(s, users...)
+	}
 }
+
+// isSevere reports whether a failure is certainly not the client's own fault.
+func (s *failure) isSevere() bool { return s.Outcome == Failed || s.Severe }
 
 func (e *evidence) addGateway(s failure) {
 	e.gateways.add(s)
@@ -240,6 +258,9 @@ func (ev evaluator) addPending(e *evidence) {
 	for _, p := range ev.recorder.pending {
 		waited := ev.now.Sub(p.at)
 		if p.Protocol != ev.protocol || p.Stage != ev.stage || waited < SlowAfter || ev.ignores(p.knownUser) {
+			continue
+		}
+		if ev.stage == Login && ev.record.users.Get(p.knownUser).wasRefused(ev.now) {
 			continue
 		}
 		s := failure{

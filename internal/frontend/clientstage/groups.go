@@ -10,10 +10,24 @@ import (
 // This file divides symptoms among groups of users, so that the fault of one group cannot hide that
 // of another.
 
-// SymptomsBy is like Symptoms, but also sets Groups and Parts. groupOf returns the group of a user,
-// such as the backend. It is called without the Recorder's lock.
-func (r *Recorder) SymptomsBy(groupOf func(user string) string) []Symptom {
+// A Place says where a user is served.
+type Place struct {
+	Group  string // such as the backend
+	Server string // within the group; may be empty
+}
+
+// SymptomsBy is like Symptoms, but also judges the refusals at each server by themselves, and sets Groups and
+// Parts. placeOf is called without the Recorder's lock.
+func (r *Recorder) SymptomsBy(placeOf func(user string) Place) []Symptom {
 	list := r.Symptoms()
+	for _, outage := range r.refusalsAtServers(placeOf) {
+		i := slices.IndexFunc(list, func(s Symptom) bool { return s.Protocol == outage.Protocol && s.Stage == outage.Stage })
+		if i < 0 {
+			list = append(list, outage)
+		} else if list[i].Extent < Most {
+			list[i] = outage
+		}
+	}
 	for i := range list {
 		s := &list[i]
 		if len(s.Users) == 0 {
@@ -22,7 +36,7 @@ func (r *Recorder) SymptomsBy(groupOf func(user string) string) []Symptom {
 		key := stageKey{s.Protocol, s.Stage}
 		members := make(map[string]map[string]bool) // by group
 		for _, user := range slices.Concat(s.Users, r.usersHeldUpAt(key)) {
-			group := groupOf(user)
+			group := placeOf(user).Group
 			if members[group] == nil {
 				members[group] = make(map[string]bool)
 			}
@@ -39,6 +53,58 @@ func (r *Recorder) SymptomsBy(groupOf func(user string) string) []Symptom {
 		}
 	}
 	return list
+}
+
+// refusalsAtServers finds the servers that refuse most of their users, which the successes at others would hide.
+func (r *Recorder) refusalsAtServers(placeOf func(user string) Place) (list []Symptom) {
+	for key, users := range r.stagesWithManyRefusals() {
+		members := make(map[Place]map[string]bool)
+		for _, user := range users {
+			place := placeOf(user)
+			if members[place] == nil {
+				members[place] = make(map[string]bool)
+			}
+			members[place][user] = true
+		}
+		for _, usersOfServer := range members {
+			symptom := r.refusalOf(key, usersOfServer)
+			if symptom.manyRefused {
+				list = append(list, symptom)
+			}
+		}
+	}
+	return list
+}
+
+// stagesWithManyRefusals returns the stages at which MinRefusedUsers fail, each with all its users.
+func (r *Recorder) stagesWithManyRefusals() map[stageKey][]string {
+	now := time.Now()
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	stages := make(map[stageKey][]string)
+	for key, record := range r.stages {
+		ev := evaluator{recorder: r, stageKey: key, record: record, now: now}
+		if !key.isOfUsers() || ev.gatherLasting(false).known.clients < MinRefusedUsers {
+			continue
+		}
+		for user := range record.users.All() {
+			stages[key] = append(stages[key], user)
+		}
+	}
+	return stages
+}
+
+// refusalOf compares the refusals of some users with the successes of the same users.
+func (r *Recorder) refusalOf(key stageKey, users map[string]bool) Symptom {
+	if len(users) < MinRefusedUsers {
+		return Symptom{}
+	}
+	now := time.Now()
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	ev := evaluator{recorder: r, stageKey: key, record: r.stages[key], now: now, only: users, onlyTheirSuccesses: true}
+	refused := &ev.gatherLasting(false).known
+	return ev.refusal(refused, ev.extentOf(refused, minRefusedShare))
 }
 
 // usersHeldUpAt returns the known users with a failure or a pending attempt at a stage, some of them twice.

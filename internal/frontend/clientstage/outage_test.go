@@ -74,7 +74,6 @@ func TestTotalOutage(t *testing.T) {
 		{"logins fail", siteUsers, usersAt(Login), Failed, 0},
 		{"logins are refused", siteUsers, usersAt(Login), Refused, 0},
 		{"the logins of both users fail", 2, usersAt(Login), Failed, 0},
-		{"the logins of both users are refused", 2, usersAt(Login), Refused, 0},
 		{"logins through webmail fail", siteUsers, webmail, Failed, 0},
 		{"logins through webmail are refused", siteUsers, webmail, Refused, 0},
 		{"commands fail", siteUsers, usersAt(Command), Failed, 0},
@@ -137,7 +136,7 @@ func TestMonitorInProxyFrom(t *testing.T) {
 
 // TestReturningUsers: after a restart, a load balancer gives each node only some of the retries.
 func TestReturningUsers(t *testing.T) {
-	for first, want := range map[int]string{0: "login most", firstUnknown: ""} {
+	for first, want := range map[int]string{0: "login many", firstUnknown: ""} {
 		onSite(t, fmt.Sprint("users from ", first), 0, func(s *site) {
 			s.ReturningUser = func(name string, from netip.Addr) string {
 				if from.Less(address(minUsers)) {
@@ -194,20 +193,6 @@ func TestNoise(t *testing.T) {
 			}
 		})
 	}
-}
-
-// TestOldPasswords: they are no outage on a node with logins, unless a known password fails too.
-func TestOldPasswords(t *testing.T) {
-	onSite(t, "", 1, func(s *site) {
-		s.play(pattern{clients: minUnknownClients - 1, outcome: Refused, attempt: func(client, _ int) Attempt {
-			return attemptOf(firstUnknown+client, Login)
-		}})
-		s.want("")
-		s.logIn(0, 0, "right", Refused)
-		s.want("login most")
-		s.logIn(0, 0, "right", OK)
-		s.want("")
-	})
 }
 
 // TestSpamAtStandby: the recipients of another node tell spam from an outage.

@@ -6,6 +6,7 @@ import (
 	"maps"
 	"net/netip"
 	"slices"
+	"strings"
 	"sync"
 	"time"
 
@@ -179,7 +180,7 @@ func (r *Recorder) recordOf(a Attempt) *record {
 // identify returns the user of an attempt, or "" if only its address is certain. r.mu is held.
 func (r *Recorder) identify(a Attempt, now time.Time) string {
 	if a.Stage == Login && !a.Repeated {
-		if r.known.logins.Size() == 0 { // no password is known yet
+		if r.lacksPassword(a, now) {
 			return a.returning
 		}
 		return r.known.userOf(a, now)
@@ -188,6 +189,12 @@ func (r *Recorder) identify(a Attempt, now time.Time) string {
 		return r.known.firstUserAt(a.Claimed, now)
 	}
 	return a.User
+}
+
+// lacksPassword reports whether a login cannot be recognized by its password: since the node's start, neither its
+// name nor its protocol has had a success. r.mu is held.
+func (r *Recorder) lacksPassword(a Attempt, now time.Time) bool {
+	return r.recordOf(a).counts[OK] == 0 && !r.known.hasLogin(strings.ToLower(a.User), now)
 }
 
 // add does the work of Record. r.mu is held.
@@ -235,6 +242,9 @@ func (r *Recorder) add(a Attempt, took time.Duration, result Result, now time.Ti
 	h := record.historyOf(user, a.Address)
 	if result.Outcome == OK {
 		h.passed = now
+	}
+	if slow && a.Stage == Login && h.wasRefused(now) {
+		s.hung = false
 	}
 	if !failed && !slow {
 		h.succeed(a.Operation, now)
@@ -304,6 +314,9 @@ func (h *history) add(s failure) {
 		s.count += earlier.count
 		if s.credentials == earlier.credentials {
 			s.retries += earlier.retries
+		}
+		if !earlier.isSevere() {
+			s.Severe = false // the throttle is a limit too, and follows wrong passwords
 		}
 		if s.unknown && s.Outcome == Failed && earlier.Outcome == Refused {
 			s.Outcome = Refused // servers answer repeated wrong passwords with temporary failures

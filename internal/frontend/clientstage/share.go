@@ -10,7 +10,7 @@ const maxBystanders = 10
 func IsMost(affected, unharmed int) bool { return affected >= minUsers && affected > unharmed }
 
 // Weigh lowers the extent Most of IMAP's symptoms to Many where the affected users are a minority of the
-// connected ones, as when a few users have been removed. IMAP sessions say nothing about other protocols.
+// connected ones, as when a few mailboxes are broken. IMAP sessions say nothing about other protocols.
 // connected returns a sample of the users with a session. It is called only if the result depends on it.
 func Weigh(symptoms []Symptom, connected func() []string) {
 	for i := range symptoms {
@@ -19,14 +19,14 @@ func Weigh(symptoms []Symptom, connected func() []string) {
 			continue
 		}
 		Weigh(s.Parts, connected)
-		if s.Extent == Most && len(s.Users) > 0 && len(s.Users) <= Bystanders(connected(), s.Users) {
+		if s.Extent == Most && !s.manyRefused && len(s.Users) > 0 && len(s.Users) <= bystanders(connected(), s.Users) {
 			s.Extent = Many
 		}
 	}
 }
 
-// Bystanders counts the connected users who are not affected, up to maxBystanders.
-func Bystanders(connected, affected []string) int {
+// bystanders counts the connected users who are not affected, up to maxBystanders.
+func bystanders(connected, affected []string) int {
 	others := make(map[string]bool)
 	for _, user := range connected {
 		others[user] = true

@@ -30,9 +30,9 @@ func (s *site) beginLogins(users int) (list []Pending) {
 }
 
 func TestShareOfHarmedUsers(t *testing.T) {
-	onSite(t, "a few users are removed", 20, func(s *site) {
+	onSite(t, "a few accounts are broken", 20, func(s *site) {
 		for i := range 3 {
-			s.logIn(i, i, "right", Refused)
+			s.logIn(i, i, "right", Failed)
 		}
 		s.wantWeighed(20, Many)
 		s.wantWeighed(5, Most)
@@ -48,13 +48,13 @@ func TestShareOfHarmedUsers(t *testing.T) {
 	}
 	onSite(t, "two users keep failing", 20, func(s *site) {
 		for i := range 2 * minRepeats {
-			s.logIn(i%2, i%2, "right", Refused)
+			s.logIn(i%2, i%2, "right", Failed)
 		}
 		s.wantWeighed(20, Many)
 		s.wantWeighed(2, Most)
 	})
 	onSite(t, "nobody can log in, while the sessions of a large node continue", 1000, func(s *site) {
-		for i := range maxBystanders + 1 {
+		for i := range MinRefusedUsers {
 			s.logIn(i, i, "right", Refused)
 		}
 		s.wantWeighed(1000, Most)

@@ -110,6 +110,9 @@ type Result struct {
 	User    string // the normalised name, after a successful Login
 	// Bulk means that the duration depends on the amount of data, so the attempt is never slow.
 	Bulk bool
+	// Severe marks a refusal that a healthy site does not have every day: a limit is reached, or a backend
+	// has broken off the connection. It takes only a few to show an outage.
+	Severe bool
 	// Replied means that a backend has refused the delivery, and would do so through any node.
 	Replied bool
 	// OverQuota means that the recipient's mailbox has no room for the message.

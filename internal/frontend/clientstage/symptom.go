@@ -15,6 +15,9 @@ const (
 	// These shares of the users must fail, in percent. Some refusals and slow attempts are normal.
 	minFailedShare  = 5
 	minRefusedShare = 25
+	// MinRefusedUsers must be refused for an outage, unless a server blames itself. A healthy site refuses a
+	// few users every day, and at night nobody else shows that it works.
+	MinRefusedUsers = 10
 	// minUnknownClients is the number of addresses or names that must fail if they are not known.
 	minUnknownClients = 5
 	// MinQuotaOutage is the number of full mailboxes that are an outage if no delivery succeeds.
@@ -65,6 +68,8 @@ type Symptom struct {
 	Operation string
 	Address   netip.Addr
 	At        time.Time
+
+	manyRefused bool // MinRefusedUsers are refused, and outnumber those who succeed
 }
 
 type slowError struct {
@@ -107,6 +112,8 @@ type evaluator struct {
 	record *record
 	now    time.Time
 	only   map[string]bool // the users whose failures count; nil: all clients
+	// onlyTheirSuccesses means that the successes of other users do not count either.
+	onlyTheirSuccesses bool
 }
 
 // worst returns the symptom of the stage, which may have the extent none.
@@ -161,13 +168,33 @@ func worstOf(symptoms ...Symptom) Symptom {
 func (ev evaluator) failureOfKnown(e *evidence) Symptom {
 	symptom := worstOf(
 		ev.symptom(&e.knownFailed, ev.extentOf(&e.knownFailed, minFailedShare)),
-		ev.symptom(&e.known, ev.extentOf(&e.known, minRefusedShare)),
+		ev.symptom(&e.severe, ev.extentOf(&e.severe, minRefusedShare)),
+		ev.refusal(&e.known, ev.extentOf(&e.known, minRefusedShare)),
 	)
 	someRefuted := e.unrefuted.clients < e.known.clients
 	if someRefuted && ev.extentOf(&e.unrefuted, minFailedShare) < Most {
 		symptom.Extent = min(symptom.Extent, Many)
 	}
 	return symptom
+}
+
+// refusal returns the symptom for failures that may be the clients' own fault.
+func (ev evaluator) refusal(t *tally, extent Extent) Symptom {
+	if !ev.isOfUsers() {
+		return ev.symptom(t, extent)
+	}
+	if t.clients < MinRefusedUsers {
+		return ev.symptom(t, min(extent, Many))
+	}
+	symptom := ev.symptom(t, extent)
+	symptom.manyRefused = extent == Most
+	return symptom
+}
+
+// isOfUsers reports whether users and strangers can fail at the stage by their own mistakes. The other stages
+// are those of MTAs, load balancers and the node itself.
+func (k stageKey) isOfUsers() bool {
+	return k.protocol != Admin && k.protocol != "lmtp" && (k.stage == TLS || k.stage == Login || k.stage == Command)
 }
 
 // failureOfQuotas finds a quota that applies to everybody, for example because of a wrong unit.
@@ -212,9 +239,11 @@ func (ev evaluator) deliveredSince(t *tally) bool {
 }
 
 // faultOfUnknown judges server errors and hangs of clients who need not be known. Their addresses stand
-// in for users.
+// in for users, but only until the first login: backends delay guessers, and scanners reject certificates.
 func (ev evaluator) faultOfUnknown(t *tally) Symptom {
 	switch {
+	case ev.isOfUsers() && ev.hasEverWorked():
+		return Symptom{}
 	case len(t.addresses) < minUnknownClients || ev.isProven():
 		return Symptom{}
 	case len(t.addresses) > ev.passedSince(t.first, t):
@@ -224,24 +253,25 @@ func (ev evaluator) faultOfUnknown(t *tally) Symptom {
 }
 
 // refusalOfUnknown finds a node that refuses everybody. A healthy node refuses spam and old passwords
-// too, but it has had successes, and does not refuse known clients.
+// too, but it has had successes.
 func (ev evaluator) refusalOfUnknown(e *evidence) Symptom {
 	t := &e.refusals
 	enough := minUnknownClients
 	areSeveral := len(t.addresses) >= 2 // a guesser has many names at one address
-	knownFail := e.known.clients > 0
 	if ev.stage == Delivery {
 		enough = minUsers
 		areSeveral = t.clients >= 2
-		knownFail = ev.refusedInCallouts(1).clients > 0 // one removed user beside spam is no outage
 	}
 	// As with known users, two are enough if they keep failing.
 	keepFailing := areSeveral && t.attempts >= minRepeats*t.clients && !ev.hasEverWorked()
-	mayBeHealthy := ev.hasEverWorked() && !knownFail
+	mayBeHealthy := ev.hasEverWorked() && ev.refusedInCallouts(1).clients == 0
 	if t.clients < enough && !keepFailing || mayBeHealthy || ev.passedSince(t.first, t) > 0 {
 		return Symptom{}
 	}
-	return ev.symptom(t, Most)
+	if t.severe == t.clients {
+		return ev.symptom(t, Most)
+	}
+	return ev.refusal(t, Most)
 }
 
 // failureOfGateways judges load balancers, MTAs and limits. Each can keep out all clients.
@@ -333,9 +363,13 @@ func (ev evaluator) isProvenSince(since time.Time) bool {
 // passedSince counts the known clients outside of t that have passed the stage since a time.
 func (ev evaluator) passedSince(since time.Time, t *tally) (n int) {
 	for user, h := range ev.record.users.All() {
-		if !h.passed.Before(since) && !t.users[user] {
+		counts := !ev.onlyTheirSuccesses || ev.only[user]
+		if counts && !h.passed.Before(since) && !t.users[user] {
 			n++
 		}
+	}
+	if ev.onlyTheirSuccesses {
+		return n
 	}
 	for address, h := range ev.record.addresses.All() {
 		if !h.passed.Before(since) && !t.addresses[address] && ev.recorder.known.usersAt(address, ev.now) != nil {

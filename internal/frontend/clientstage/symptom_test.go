@@ -103,7 +103,7 @@ func TestKnownClients(t *testing.T) {
 		s.logIn(1, firstUnknown, "right", Refused)
 		s.want("login many")
 		s.logIn(2, firstUnknown, "right", Refused)
-		s.want("login most")
+		s.want("login many")
 		s.logIn(0, 0, "right", OK)
 		s.want("")
 	})
@@ -142,7 +142,7 @@ func TestKnownClients(t *testing.T) {
 		s.connect(TLS, 0, 3, Refused)
 		s.want("")
 		s.connect(TLS, 0, 3, Refused)
-		s.want("tls most")
+		s.want("tls many")
 	})
 	onSite(t, "recipients become unknown", 10, func(s *site) {
 		s.use(Delivery, "", 0, 1, OK)
@@ -207,11 +207,10 @@ func TestUnknownClients(t *testing.T) {
 		s.connect(TLS, firstUnknown, 20, Failed)
 		s.want("")
 		time.Sleep(provenFor)
-		for range minRepeats - 1 {
-			s.want("tls doubtful")
+		for range minRepeats {
 			s.connect(TLS, firstUnknown, 20, Failed)
+			s.want("tls doubtful")
 		}
-		s.want("tls most")
 	})
 	onSite(t, "they reject the certificate on a port without users", 10, func(s *site) {
 		s.connect(TLS, 0, 1, OK)
@@ -240,7 +239,7 @@ func TestUnknownClients(t *testing.T) {
 		}
 		s.want("")
 		time.Sleep(provenFor + time.Second)
-		s.want("login many")
+		s.want("login doubtful")
 	})
 	onSite(t, "nobody has ever logged in", 0, func(s *site) {
 		for i := range minUnknownClients {
@@ -253,7 +252,7 @@ func TestUnknownClients(t *testing.T) {
 				s.logIn(i, i, "right", Refused)
 			}
 		}
-		s.want("login most")
+		s.want("login many")
 	})
 	onSite(t, "scanners find a node without logins", 0, func(s *site) {
 		for range 10 {

@@ -77,6 +77,13 @@ type Result struct {
 	FromStorage bool
 }
 
+// A LoginRefusal is an error with a server's answer to a login.
+type LoginRefusal interface {
+	error
+	// IsPolicy reports whether a temporary refusal blames the client, and not the server.
+	IsPolicy() bool
+}
+
 func (r Result) isTimeout() bool {
 	err, ok := errors.AsType[net.Error](r.Err)
 	return ok && err.Timeout()

@@ -3,6 +3,8 @@ package imaprelay
 import (
 	"strings"
 	"testing"
+
+	"github.com/starling-mail/starling/mailbox"
 )
 
 // A resultKeeper is an Observer that keeps the last Result.
@@ -47,11 +49,42 @@ func TestEcho(t *testing.T) {
 		if isDivided != c.isDivided || isDivided == strings.Contains(string(sent), "b NOOP") {
 			t.Errorf("%.50q: the backend gets %.100q", c.command, sent)
 		}
-		if _, err := m.FromBackend(nil, []byte("a NO temporary\r\n")); err != nil {
+		if _, err := m.FromBackend(nil, []byte("a NO [SERVERBUG] temporary\r\n")); err != nil {
 			t.Fatal(err)
 		}
-		if observer.last.Arguments.Have("temporary") != c.hasWord {
+		if observer.last.Arguments.Have("temporary") != (c.hasWord || c.isDivided) {
 			t.Errorf("%.50q: the arguments are %q", c.command, observer.last.Arguments)
+		}
+		if (observer.last.Code == "") != c.isDivided {
+			t.Errorf("%.50q: the code is %q", c.command, observer.last.Code)
+		}
+	}
+}
+
+// TestRefusedMailbox: Dovecot 2.3 sends no response code for a missing mailbox.
+func TestRefusedMailbox(t *testing.T) {
+	for _, c := range []struct {
+		command, answer string
+		namesInbox      bool
+		kind            mailbox.Kind
+	}{
+		{"SELECT Temporary", "Mailbox doesn't exist: Temporary", false, mailbox.NonExistent},
+		{"STATUS inbox (MESSAGES)", "Mailbox doesn't exist: INBOX", true, mailbox.NonExistent},
+		{"UID COPY 1 Old", "Mailbox does not exist", false, mailbox.NonExistent},
+		{"SELECT INBOX", "System I/O error", true, mailbox.Unavailable},
+		{"SELECT INBOX", "[INUSE] Timeout while waiting for lock", true, mailbox.Other},
+	} {
+		var m Machine
+		observer := new(resultKeeper)
+		m.Begin(observer, &Login{})
+		if _, err := m.FromClient(nil, []byte("a "+c.command+"\r\n")); err != nil {
+			t.Fatal(err)
+		}
+		if _, err := m.FromBackend(nil, []byte("a NO "+c.answer+"\r\n")); err != nil {
+			t.Fatal(err)
+		}
+		if got := observer.last; got.NamesInbox != c.namesInbox || got.KindByText() != c.kind {
+			t.Errorf("%s: got %+v of kind %v", c.command, got, got.KindByText())
 		}
 	}
 }

@@ -57,6 +57,8 @@ func effectOf(name string) effect {
 		return effect{does: selects, next: nameFirst}
 	case "EXAMINE":
 		return effect{does: selects | readOnly, next: nameFirst}
+	case "STATUS":
+		return effect{next: nameFirst}
 	case "UNSELECT":
 		return effect{does: unselects}
 	case "CLOSE":

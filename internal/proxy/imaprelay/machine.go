@@ -5,6 +5,7 @@ import (
 	"time"
 
 	"github.com/starling-mail/starling/internal/proxy/refusal"
+	"github.com/starling-mail/starling/mailbox"
 )
 
 // A Machine follows one relayed session. It gets the input of both sides, in packets of any size,
@@ -114,6 +115,23 @@ type Result struct {
 	Download      bool   // see IsDownload
 	InboxValidity uint32 // the UIDVALIDITY, if the command has selected INBOX
 	RenamedInbox  bool
+	NamesInbox    bool // the mailbox among the arguments is INBOX
+}
+
+// KindByText returns NonExistent or Unavailable if the backend's words say so in a refusal without a response
+// code, and otherwise Other.
+func (r Result) KindByText() mailbox.Kind {
+	if r.Code != "" {
+		return mailbox.Other
+	}
+	verdict := refusal.Classify(refusal.Response{Command: r.Name, Text: r.Text, Arguments: r.Arguments})
+	switch verdict.Reason {
+	case refusal.NonExistent:
+		return mailbox.NonExistent
+	case refusal.Temporary:
+		return mailbox.Unavailable
+	}
+	return mailbox.Other
 }
 
 // ErrAmbiguous ends a session in which the Machine and the backend might disagree on where a command

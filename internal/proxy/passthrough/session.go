@@ -129,6 +129,12 @@ type link struct {
 	recipients     int          // submission: accepted since the last MAIL
 	chunks         *headerCheck // submission with Target.Sender: for the message since the last MAIL
 
+	// These are for beginCommand. replies counts the pieces of data from the server, and repliesBefore is its
+	// value at the first byte of the current command.
+	command       commandReader
+	replies       atomic.Uint64
+	repliesBefore uint64
+
 	// pending is the command that waits for the first line of its answer, or nil.
 	pending      atomic.Pointer[clientstage.Pending]
 	serverClosed bool                 // see notingEnd; read after pass
@@ -245,6 +251,7 @@ type passEnd struct {
 func (l *link) pass() passEnd {
 	commands := func() error {
 		_, err := io.Copy(writerFunc(l.toServer), l.client.r)
+		l.end(clientstage.Result{Outcome: clientstage.Aborted}) // the server may now close without an answer
 		return err
 	}
 	replies := func() error {

@@ -41,12 +41,15 @@ func (c *client) beginLogin(credentials auth.Credentials) clientstage.Pending {
 func LoginResult(err error, credentials auth.Credentials) clientstage.Result {
 	result := clientstage.Result{Outcome: clientstage.Refused, Err: err}
 	token, isToken := errors.AsType[*auth.TokenError](err)
+	refusal, isRefusal := errors.AsType[refusedError](err)
 	switch {
 	case err == nil:
 		return clientstage.Result{}
 	case errors.Is(err, context.Canceled), errors.Is(err, admission.ErrLeft), isToken && token.Expired:
 		return clientstage.Result{Outcome: clientstage.Aborted}
-	case errors.Is(err, auth.ErrCredentials):
+	case errors.Is(err, auth.ErrCredentials), isRefusal && refusal.blamesClient():
+	case errors.Is(err, auth.ErrThrottled):
+		result.Severe = true
 	case mailbox.KindOf(err) == mailbox.Unavailable:
 		result.Outcome = clientstage.Failed
 	}
@@ -54,6 +57,19 @@ func LoginResult(err error, credentials auth.Credentials) clientstage.Result {
 		result.Remedy = DistrustRemedy(Submission)
 	}
 	return result.Without(credentials.Password, credentials.Token)
+}
+
+// blamesClient reports whether a server refuses a login neither for a fault of its own nor at a limit of
+// connections, but for example because the mailbox is in use (RFC 2449 §8.1.2).
+func (e refusedError) blamesClient() bool {
+	isLimit := strings.Contains(strings.ToUpper(e.joined()), "CONNECTIONS")
+	isOwn := IsServerFailure(e) && !e.IsPolicy() || IsBye(e)
+	return !isLimit && !isOwn
+}
+
+// IsPolicy implements health.LoginRefusal. 454 4.7.0 is the reply for a fault of the server (RFC 4954 §6).
+func (e refusedError) IsPolicy() bool {
+	return strings.HasPrefix(e.joined(), "451 4.7.") || strings.HasPrefix(e.joined(), "451-4.7.")
 }
 
 // awaitReply waits for the reply to a command of submission. It returns false if the server has gone.
@@ -68,17 +84,25 @@ func (l *link) awaitReply(operation string, answers <-chan response) (response, 
 	return r, ok
 }
 
-// beginCommand looks at data from a client of POP3 or ManageSieve. Of pipelined commands it records the first.
+// beginCommand looks at data from a client of POP3 or ManageSieve. A command begins when the client has sent all
+// of it. Of pipelined commands it records the first.
 func (l *link) beginCommand(data []byte) {
-	name, _, _ := strings.Cut(firstLine(data), " ")
-	name = strings.ToUpper(name)
-	if l.pending.Load() == nil && slices.Contains(recordedCommands, name) {
-		l.begin(name)
+	for len(data) > 0 {
+		if l.command.isEmpty() {
+			l.repliesBefore = l.replies.Load()
+		}
+		var name string
+		name, data = l.command.read(data, l.Service == ManageSieve)
+		isAnswered := l.replies.Load() != l.repliesBefore // as a script that is too large
+		if !isAnswered && l.pending.Load() == nil && slices.Contains(recordedCommands, name) {
+			l.begin(name)
+		}
 	}
 }
 
 // endCommand looks at data from a server of POP3 or ManageSieve. Both begin a refusal with its status.
 func (l *link) endCommand(data []byte) {
+	l.replies.Add(1)
 	if l.pending.Load() == nil {
 		return
 	}
@@ -100,6 +124,7 @@ func (l *link) notingEnd(replies func() error) func() error {
 	return func() error {
 		err := replies()
 		l.serverClosed = err == nil || err == io.EOF
+		l.endLastCommand() // before the client learns of it, and leaves too
 		return err
 	}
 }
@@ -139,9 +164,22 @@ func answerResult(lines []string) clientstage.Result {
 		return clientstage.Result{}
 	}
 	result := clientstage.Result{Outcome: clientstage.Refused, Err: errors.New(status + " " + text)}
-	temporary := status[0] == '4' || strings.HasPrefix(text, "[SYS/") || strings.HasPrefix(text, "(TRYLATER")
-	if temporary {
+	if blamesServer(status, text) {
 		result.Outcome = clientstage.Failed
 	}
 	return result
+}
+
+// blamesServer reports whether a server marks the refusal of a command as its own fault.
+func blamesServer(status, text string) bool {
+	if status[0] != '4' {
+		return strings.HasPrefix(text, "[SYS/") || strings.HasPrefix(text, "(TRYLATER") // RFC 3206 §4, RFC 5804 §1.3
+	}
+	// These subjects are an address, a mailbox, the client's commands and a policy (RFC 3463 §3).
+	for _, subject := range []string{"4.1.", "4.2.", "4.5.", "4.7."} {
+		if strings.HasPrefix(text, subject) {
+			return false
+		}
+	}
+	return status != "450" // it concerns one recipient (RFC 5321 §4.2.2)
 }

@@ -2,12 +2,15 @@ package passthrough
 
 import (
 	"errors"
+	"slices"
 	"strings"
 	"testing"
 	"time"
 
+	"github.com/starling-mail/starling/internal/auth"
 	"github.com/starling-mail/starling/internal/frontend/clientstage"
 	"github.com/starling-mail/starling/internal/testsupport/testwait"
+	"github.com/starling-mail/starling/mailbox"
 )
 
 func (rt *passthroughTest) attempts(at clientstage.Stage, outcome clientstage.Outcome) uint64 {
@@ -81,4 +84,104 @@ func TestMissingTrustIsNamed(t *testing.T) {
 			t.Errorf("%s: %v, %v", extension, learnsAddress, err)
 		}
 	}
+}
+
+func TestAnswerResult(t *testing.T) {
+	for answer, want := range map[string]clientstage.Outcome{
+		"450 4.1.2 Recipient address rejected: Domain not found": clientstage.Refused,
+		"450 Greylisted": clientstage.Refused,
+		"451 4.7.1 Service unavailable - try again later": clientstage.Refused,
+		"454 4.7.1 Relay access denied":                   clientstage.Refused,
+		"452 4.2.2 Mailbox is full":                       clientstage.Refused,
+		"452 4.5.3 Error: too many recipients":            clientstage.Refused,
+		"552 5.3.4 Message size exceeds fixed limit":      clientstage.Refused,
+		"451 4.3.5 Server configuration error":            clientstage.Failed,
+		"452 4.3.1 Insufficient system storage":           clientstage.Failed,
+		"421 4.4.0 Failed to connect to relay server":     clientstage.Failed,
+		"451 Local error":                                 clientstage.Failed,
+	} {
+		if got := answerResult([]string{answer}).Outcome; got != want {
+			t.Errorf("%s: got %v, want %v", answer, got, want)
+		}
+	}
+}
+
+func TestLoginResultOfRefusals(t *testing.T) {
+	for answer, want := range map[string]clientstage.Outcome{
+		"-ERR [IN-USE] Mailbox is locked by another POP3 session.": clientstage.Refused,
+		"-ERR [LOGIN-DELAY] Wait":                                  clientstage.Refused,
+		"450 4.7.1 Error: too many AUTH commands":                  clientstage.Refused,
+		"451 4.7.1 Service unavailable":                            clientstage.Refused,
+		"454 4.7.0 Temporary authentication failure":               clientstage.Failed,
+		"-ERR [SYS/TEMP] Internal error":                           clientstage.Failed,
+		"-ERR [SYS/TEMP] Maximum number of connections exceeded":   clientstage.Failed,
+		`BYE "Internal error"`:                                     clientstage.Failed,
+	} {
+		err := &mailbox.Error{Kind: mailbox.Unavailable, Err: refusedError{response{lines: []string{answer}}}}
+		if got := LoginResult(err, auth.Credentials{}).Outcome; got != want {
+			t.Errorf("%s: got %v, want %v", answer, got, want)
+		}
+	}
+}
+
+// TestUploadsOfScripts: the server owes no answer before the client has sent the whole command.
+func TestUploadsOfScripts(t *testing.T) {
+	const first, rest = "PUTSCRIPT \"a\" {7+}\r\nke", "ep;\r\n\r\n"
+	for name, test := range map[string]struct {
+		upload func(*link)
+		waits  bool
+	}{
+		"unfinished": {func(l *link) { l.beginCommand([]byte(first)) }, false},
+		"finished": {func(l *link) {
+			l.beginCommand([]byte(first))
+			l.beginCommand([]byte(rest))
+		}, true},
+		"refused early": {func(l *link) {
+			l.beginCommand([]byte(first))
+			l.endCommand([]byte("NO (QUOTA/MAXSIZE) \"too large\"\r\n"))
+			l.beginCommand([]byte(rest))
+		}, false},
+	} {
+		c := &client{srv: New(Options{}), o: &ListenerOptions{Service: ManageSieve}}
+		l := &link{Session: &Session{Service: ManageSieve, User: "ada", client: c}}
+		test.upload(l)
+		if waits := l.pending.Load() != nil; waits != test.waits {
+			t.Errorf("%s: the command waits for its answer: %t", name, waits)
+		}
+	}
+}
+
+// namesOf returns the commands that a commandReader finds in input that arrives in pieces of a size.
+func namesOf(input string, pieceSize int) (names []string) {
+	var r commandReader
+	for piece := range slices.Chunk([]byte(input), pieceSize) {
+		for len(piece) > 0 {
+			var name string
+			name, piece = r.read(piece, true)
+			if name != "" {
+				names = append(names, name)
+			}
+		}
+	}
+	return names
+}
+
+const sieveCommands = "putscript {1+}\r\na {12}\r\nLOGOUT {3}\r\n\r\nLISTSCRIPTS\r\nSETACTIVE \"{1}\"\n"
+
+func TestCommandReader(t *testing.T) {
+	if got := namesOf(sieveCommands, 1); !slices.Equal(got, []string{"PUTSCRIPT", "LISTSCRIPTS", "SETACTIVE"}) {
+		t.Errorf("got %q", got)
+	}
+}
+
+// FuzzCommandReader: the pieces do not matter.
+func FuzzCommandReader(f *testing.F) {
+	f.Add(sieveCommands, uint8(2))
+	f.Add(strings.Repeat("x", 100)+" {99999999999+}\r\n{}\n", uint8(30))
+	f.Fuzz(func(t *testing.T, input string, size uint8) {
+		whole, inPieces := namesOf(input, len(input)+1), namesOf(input, int(size)+1)
+		if !slices.Equal(whole, inPieces) {
+			t.Errorf("%q at once, and %q in pieces", whole, inPieces)
+		}
+	})
 }
