@@ -32,7 +32,7 @@ func (n *Node) newPassthrough(c *config.Config, hostname string) *passthrough.Se
 		Trace:          n.traces,
 		MaxConnections: c.Proxy.MaxRelayed,
 		LoginTimeout:   c.IMAP.LoginTimeout,
-		DialTimeout:    c.IMAP.LoginTimeout / 2,
+		DialTimeout:    proxy.ServiceLoginTimeout(c),
 		WriteTimeout:   min(c.IMAP.PeerWriteTimeout, c.IMAP.WriteTimeout),
 		ReaderTimeout:  c.IMAP.WriteTimeout,
 		Hostname:       hostname,

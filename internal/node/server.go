@@ -141,6 +141,7 @@ func (s *Server) closeListeners(context.Context) error {
 func (s *Server) Close() error {
 	limit := s.config.Load().Server.ShutdownTimeout
 	s.limitListeners()
+	s.proxy.StopChecks()
 	s.eventListeners.ReleaseWrites() // no client is left to answer
 	err := s.laterParts.close(limit)
 	// No further events arrive now, and the listeners can still look up names in the store.

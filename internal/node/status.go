@@ -65,9 +65,7 @@ func (m *statusMonitor) lastReload() status.Reload {
 func (s *Server) summarizeStatus(ctx context.Context) (status.Summary, error) {
 	done := s.frontends.Admission.Prioritize()
 	defer done()
-	if s.upstreams != nil {
-		s.proxy.CheckBackends(true)
-	}
+	s.proxy.CheckBackends(true)
 	nodes, unanswered, err := s.describeAll(ctx)
 	if err != nil {
 		return status.Summary{}, err
@@ -78,9 +76,7 @@ func (s *Server) summarizeStatus(ctx context.Context) (status.Summary, error) {
 // checkStatus returns the status of this node, after the probes that are due.
 func (s *Server) checkStatus() status.Report {
 	var probing sync.WaitGroup
-	if s.upstreams != nil {
-		probing.Go(func() { s.proxy.CheckBackends(false) })
-	}
+	probing.Go(func() { s.proxy.CheckBackends(false) })
 	probing.Go(func() { s.learnSuccesses(context.Background()) })
 	probing.Go(s.compareClocks)
 	stored := s.queryStore()

@@ -60,6 +60,9 @@ func (s *Server) gatherFacts(stored storedFacts) *status.Facts {
 	f.OpenFiles, f.MaxFiles = openFiles()
 	f.Reported = append(f.Reported, mtaProblems(s.filters.MTA)...)
 	f.Reported = append(f.Reported, stored.filters...)
+	if b, found := s.proxy.LocalSubmission(); found {
+		f.Submission = &status.BackendFacts{Upstream: b.Upstream(), Address: b.Address(), Symptoms: b.Symptoms()}
+	}
 	s.addCounters(f)
 	if s.member != nil {
 		s.addClusterFacts(f)

@@ -3,7 +3,6 @@ package proxy
 import (
 	"context"
 	"crypto/sha256"
-	"fmt"
 	"slices"
 	"strings"
 	"sync"
@@ -12,6 +11,7 @@ import (
 	"github.com/starling-mail/starling/internal/auth/source"
 	"github.com/starling-mail/starling/internal/config"
 	"github.com/starling-mail/starling/internal/proxy/health"
+	"github.com/starling-mail/starling/internal/proxy/passthrough"
 )
 
 // This file checks servers when somebody asks for the node's status. The director probes only IMAP
@@ -24,7 +24,10 @@ const (
 	maxLookupChecks = 32
 )
 
-// A probeFunc checks one service of one server.
+// A checkFunc checks one service of one server, and returns within checkTimeout.
+type checkFunc func(*health.Server, health.Service, reportFunc)
+
+// A probeFunc waits for the greeting of one service of one server.
 type probeFunc func(context.Context) health.Result
 
 // A reportFunc records the result of a probe.
@@ -37,16 +40,16 @@ type Backend struct {
 	Pool bool
 
 	upstream *config.Upstream
-	// probes has a probe for each service that the configuration puts on the server. It is nil if
+	// checks has a check for each service that the configuration puts on the server. It is nil if
 	// only a lookup has named the server.
-	probes map[health.Service]probeFunc
+	checks map[health.Service]checkFunc
 }
 
 // Services returns the services that the configuration puts on the server.
 func (b Backend) Services() []health.Service {
 	var list []health.Service
 	for _, service := range health.Probed() {
-		if b.probes[service] != nil {
+		if b.checks[service] != nil {
 			list = append(list, service)
 		}
 	}
@@ -83,7 +86,7 @@ func (p *Proxy) Backends() []Backend {
 
 func (p *Proxy) configuredBackends(u *config.Upstream) []Backend {
 	var list []Backend
-	add := func(address string, service health.Service, probe probeFunc) {
+	add := func(address string, service health.Service, check checkFunc) {
 		server := p.health.Server(u.Name, address)
 		i := slices.IndexFunc(list, func(b Backend) bool { return b.Server == server })
 		if i < 0 {
@@ -92,10 +95,10 @@ func (p *Proxy) configuredBackends(u *config.Upstream) []Backend {
 				Server:   server,
 				Pool:     slices.Contains(u.ServerAddresses(), address),
 				upstream: u,
-				probes:   make(map[health.Service]probeFunc),
+				checks:   make(map[health.Service]checkFunc),
 			})
 		}
-		list[i].probes[service] = probe
+		list[i].checks[service] = check
 	}
 	for _, name := range health.Probed() {
 		service, err := serviceOf(u, protocolOf(name))
@@ -104,24 +107,47 @@ func (p *Proxy) configuredBackends(u *config.Upstream) []Backend {
 		}
 		if len(u.Servers) > 0 && service.host == "" {
 			for _, address := range u.ServerAddresses() {
-				add(address, name, p.probeOf(u, name, address))
+				add(address, name, p.checkInPool(u, name, address))
 			}
 			continue
 		}
 		if name == health.IMAP {
 			if u.Address != "" {
-				add(u.HostPort(), name, p.probeOf(u, name, u.HostPort()))
+				add(u.HostPort(), name, p.probing(p.probeOf(u, name, u.HostPort())))
 			}
 			continue
 		}
 		server, err := service.at(source.Location{})
 		if err == nil {
-			add(server.Address, name, func(ctx context.Context) health.Result {
-				return probeResult(p.probeAt(ctx, u, protocolOf(name), server))
-			})
+			add(server.Address, name, p.checkAt(u, name, server))
 		}
 	}
 	return list
+}
+
+// checkAt returns the check for a service with a port of its own.
+func (p *Proxy) checkAt(u *config.Upstream, name health.Service, server Server) checkFunc {
+	if isInspected(name) {
+		return p.inspecting(func() (*passthrough.Target, error) { return p.target(u, protocolOf(name), server) })
+	}
+	return p.probing(func(ctx context.Context) health.Result {
+		return probeResult(p.probeAt(ctx, u, protocolOf(name), server))
+	})
+}
+
+// checkInPool returns the check for a service of the pool's server with this IMAP address.
+func (p *Proxy) checkInPool(u *config.Upstream, name health.Service, address string) checkFunc {
+	if !isInspected(name) {
+		return p.probing(p.probeOf(u, name, address))
+	}
+	return p.inspecting(func() (*passthrough.Target, error) {
+		service, _ := serviceOf(u, protocolOf(name)) // the caller has found it
+		server, err := service.at(poolServer(address))
+		if err != nil {
+			return nil, err
+		}
+		return p.target(u, protocolOf(name), server)
+	})
 }
 
 // probeOf returns Probe for one service of the server with this IMAP address.
@@ -155,22 +181,26 @@ func (p *Proxy) CheckBackends(all bool) {
 	var probing sync.WaitGroup
 	defer probing.Wait()
 	lookupChecks := 0
-	for _, b := range p.Backends() {
+	backends := p.Backends()
+	if submission, found := p.LocalSubmission(); found {
+		backends = append(backends, submission)
+	}
+	for _, b := range backends {
 		// The director judges the servers of pools. A question about the status must not move users.
 		report := b.Connected
 		if b.Pool {
 			report = b.Checked
 		}
-		for name, probe := range b.probes {
+		for name, check := range b.checks {
 			directorProbes := b.Pool && name == health.IMAP
 			if all || !directorProbes && b.CheckDue(name) {
-				probing.Go(func() { p.checkService(b.Server, name, probe, report) })
+				probing.Go(func() { check(b.Server, name, report) })
 			}
 		}
-		if b.probes == nil && lookupChecks < maxLookupChecks && b.FailsToConnect(health.IMAP) {
+		if b.checks == nil && lookupChecks < maxLookupChecks && b.FailsToConnect(health.IMAP) {
 			lookupChecks++
-			probe := onlySuccess(p.probeOf(b.upstream, health.IMAP, b.Address()))
-			probing.Go(func() { p.checkService(b.Server, health.IMAP, probe, report) })
+			check := p.probing(onlySuccess(p.probeOf(b.upstream, health.IMAP, b.Address())))
+			probing.Go(func() { check(b.Server, health.IMAP, report) })
 		}
 	}
 }
@@ -187,23 +217,18 @@ func onlySuccess(probe probeFunc) probeFunc {
 	}
 }
 
-// noGreeting wraps the timeout of a probe, whose own text means nothing to an operator.
-type noGreeting struct{ timeout error }
+// probing returns the check that runs a probe, or waits for the one that is running.
+func (p *Proxy) probing(probe probeFunc) checkFunc {
+	return func(server *health.Server, name health.Service, report reportFunc) {
+		p.checks.Do(checkKey(server, name), func() (any, error) {
+			ctx, cancel := context.WithTimeout(context.Background(), checkTimeout)
+			defer cancel()
+			report(name, explainTimeout(probe(ctx), "greeting", checkTimeout))
+			return nil, nil
+		})
+	}
+}
 
-func (noGreeting) Error() string   { return fmt.Sprintf("no greeting within %v", checkTimeout) }
-func (e noGreeting) Unwrap() error { return e.timeout }
-
-// checkService probes a service, or waits for the probe that is running.
-func (p *Proxy) checkService(server *health.Server, name health.Service, probe probeFunc, report reportFunc) {
-	key := server.Upstream() + "/" + server.Address() + " " + string(name)
-	p.checks.Do(key, func() (any, error) {
-		ctx, cancel := context.WithTimeout(context.Background(), checkTimeout)
-		defer cancel()
-		result := probe(ctx)
-		if result.Outcome == health.Busy && isTimeout(result.Err) {
-			result.Err = noGreeting{result.Err}
-		}
-		report(name, result)
-		return nil, nil
-	})
+func checkKey(server *health.Server, name health.Service) string {
+	return server.Upstream() + "/" + server.Address() + " " + string(name)
 }

@@ -15,7 +15,7 @@ import (
 func (p *testProxy) backends() string {
 	var list []string
 	for _, b := range p.Backends() {
-		list = append(list, fmt.Sprint(b.Address(), " pool=", b.Pool, " ", len(b.probes)))
+		list = append(list, fmt.Sprint(b.Address(), " pool=", b.Pool, " ", len(b.checks)))
 	}
 	slices.Sort(list)
 	return strings.Join(list, "; ")

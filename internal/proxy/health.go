@@ -358,9 +358,12 @@ func (p *Proxy) observeTarget(r *Route, l Login, t *passthrough.Target) (loggedI
 		if !greeted || errors.Is(err, passthrough.ErrVerification) {
 			return
 		}
+		if err == nil {
+			reportLogin(server, service, account, t)
+			return
+		}
 		result := passthroughLoginResult(err)
-		failed := result.Outcome != health.OK && result.Outcome != health.Neutral
-		if failed && p.mayProvokeFailure(l) {
+		if result.Outcome != health.Neutral && p.mayProvokeFailure(l) {
 			server.Avoid(account) // a pool still tries another server
 			return
 		}

@@ -120,15 +120,20 @@ func (p *Proxy) probeAt(ctx context.Context, u *config.Upstream, protocol string
 
 // probeLMTP goes as far as a delivery does before it names a sender. config may be nil.
 func (p *Proxy) probeLMTP(socket net.Conn, config *tls.Config) error {
-	hostname := p.o.Config().Server.Hostname
-	if hostname == "" {
-		hostname, _ = os.Hostname()
-	}
-	text, err := greetLMTP(socket, config, cmp.Or(hostname, "localhost"))
+	text, err := greetLMTP(socket, config, p.hostname())
 	if err == nil {
 		text.Send("QUIT") // the result is known
 	}
 	return err
+}
+
+// hostname returns the name with which probes greet.
+func (p *Proxy) hostname() string {
+	hostname := p.o.Config().Server.Hostname
+	if hostname == "" {
+		hostname, _ = os.Hostname()
+	}
+	return cmp.Or(hostname, "localhost")
 }
 
 // protocolOf is the reverse of healthServices.

@@ -78,8 +78,9 @@ type Proxy struct {
 	masters  masterProbes
 	kicks    recentKicks
 	health   health.Monitor
-	checks   singleflight.Group // see checkService
+	checks   singleflight.Group // see probing
 
+	inspections     runningInspections
 	masterPasswords masterPasswords
 }
 

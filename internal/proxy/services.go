@@ -11,6 +11,7 @@ import (
 	"github.com/starling-mail/starling/internal/auth/source"
 	"github.com/starling-mail/starling/internal/base/secret"
 	"github.com/starling-mail/starling/internal/config"
+	"github.com/starling-mail/starling/internal/proxy/health"
 	"github.com/starling-mail/starling/internal/proxy/imapclient"
 	"github.com/starling-mail/starling/internal/proxy/passthrough"
 	"github.com/starling-mail/starling/internal/proxy/upstream"
@@ -80,6 +81,9 @@ func (p *Proxy) connectLocal(
 	}
 	if err := connect(ctx, t); err != nil {
 		return nil, err
+	}
+	if t.Local == nil {
+		reportLogin(p.health.Server(localSubmission, t.Address), health.Submission, login.Name, t)
 	}
 	return t, nil
 }

@@ -2,9 +2,6 @@ package status
 
 import (
 	"cmp"
-	"crypto/tls"
-	"crypto/x509"
-	"errors"
 	"fmt"
 	"net"
 	"slices"
@@ -143,6 +140,7 @@ func (c *checker) checkBackends() {
 		for _, s := range b.statuses() {
 			failing[b.host()] = append(failing[b.host()], s.Service)
 		}
+		failing[b.host()] = append(failing[b.host()], b.Symptoms.SlowServices...)
 		if slices.ContainsFunc(backendProblems(b), isUnreachable) && b.failsFor(health.IMAP) {
 			deadHosts[b.host()] = true
 		}
@@ -152,7 +150,8 @@ func (c *checker) checkBackends() {
 		b := &c.Backends[i]
 		problems := backendProblems(b)
 		if deadHosts[b.host()] && !b.failsFor(health.IMAP) {
-			problems = slices.DeleteFunc(problems, isUnreachable) // one problem is enough for all ports
+			// One problem is enough for all ports.
+			problems = slices.DeleteFunc(problems, func(p Problem) bool { return isUnreachable(p) || p.Kind == BackendSlow })
 		}
 		for _, p := range c.withPoolEffects(b, problems) {
 			if deadHosts[b.host()] && isUnreachable(p) {
@@ -174,6 +173,22 @@ func (c *checker) checkBackends() {
 			p.upstream = pool
 			c.add(p)
 		}
+	}
+}
+
+// checkSubmission checks the submission server of the local users, to which no [[upstream]] applies.
+func (c *checker) checkSubmission() {
+	if c.Submission == nil {
+		return
+	}
+	for _, p := range backendProblems(c.Submission) {
+		if p.Severity == Critical {
+			p.Impact = "Users of the built-in store cannot send mail."
+			p.Remedy = "Start the server or repair what the cause names, or correct proxy.submission. The server must offer AUTH or XCLIENT LOGIN. " +
+				"With TLS, its certificate must have the name in proxy.submission, and come from a CA that the system trusts."
+		}
+		p.protocols = protocolsOf(health.Submission)
+		c.add(p)
 	}
 }
 
@@ -254,7 +269,7 @@ func backendProblems(b *BackendFacts) []Problem {
 	}
 	var list []Problem
 	for _, status := range b.statuses() {
-		if b.Symptoms.Slow > 0 && isSilent(status) {
+		if b.Symptoms.Slow > 0 && isSilent(status) || slices.Contains(b.Symptoms.SlowServices, status.Service) && hasTimedOut(status) {
 			continue // a probe has not waited long enough for a slow server
 		}
 		p := serviceProblem(b, status)
@@ -302,6 +317,9 @@ func backendProblems(b *BackendFacts) []Problem {
 		p := newProblem(MasterRefused, name, "The backend %s refuses the master user.", name)
 		list = append(list, p.because(master.Err.Error()).affecting(master.Accounts...))
 	}
+	if b.Symptoms.Slow == 0 && len(b.Symptoms.SlowServices) > 0 {
+		list = append(list, slowServicesProblem(b))
+	}
 	if b.Symptoms.Slow > 0 {
 		p := newProblem(BackendSlow, name, "The backend %s is slow.", name)
 		p.protocols = protocolsOf(health.IMAP)
@@ -342,159 +360,6 @@ func loopProblem(b *BackendFacts) Problem {
 	p.Remedy = "Set address in the [[upstream]] to the backend, not to a node or to the nodes' load balancer."
 	p.protocols = protocolsOf(health.IMAP)
 	return p.affecting(b.TurnedAway...)
-}
-
-// protocolsOf returns the protocols of the clients that use these services.
-func protocolsOf(services ...health.Service) (list []string) {
-	for _, service := range services {
-		protocol, _, _ := strings.Cut(string(service), " ")
-		list = append(list, protocol)
-	}
-	slices.Sort(list)
-	return slices.Compact(list)
-}
-
-// serviceNames has the words for each service in a sentence.
-var serviceNames = map[health.Service]string{
-	health.IMAP:        "IMAP logins",
-	health.Commands:    "IMAP commands",
-	health.LMTP:        "LMTP deliveries",
-	health.POP3:        "POP3 logins",
-	health.ManageSieve: "ManageSieve logins",
-	health.Submission:  "submission logins",
-}
-
-// serviceImpacts has the impact of each unreachable service other than IMAP.
-var serviceImpacts = map[health.Service]string{
-	health.LMTP:        "New mail for its users waits at the MTA.",
-	health.POP3:        "Its users cannot fetch mail with POP3.",
-	health.ManageSieve: "Its users cannot edit their Sieve scripts.",
-	health.Submission:  "Its users cannot send mail.",
-}
-
-// isUntrusted reports whether the verification of a server's certificate has failed.
-func isUntrusted(err error) bool {
-	_, unknownCA := errors.AsType[x509.UnknownAuthorityError](err)
-	_, wrongName := errors.AsType[x509.HostnameError](err)
-	_, invalid := errors.AsType[x509.CertificateInvalidError](err)
-	return unknownCA || wrongName || invalid
-}
-
-// certificateRemedy returns the remedy for an error of which isUntrusted is true.
-func certificateRemedy(err error) string {
-	if _, wrongName := errors.AsType[x509.HostnameError](err); wrongName {
-		return "Set server_name in the [[upstream]] to a name in the certificate, or correct address."
-	}
-	if invalid, ok := errors.AsType[x509.CertificateInvalidError](err); ok && invalid.Reason == x509.Expired {
-		return "Renew the certificate on the backend. If it has not expired, check this node's clock."
-	}
-	return "Add the certificate's CA, or the self-signed certificate itself, to ca_file in the [[upstream]]."
-}
-
-// isPlaintext reports whether a server has answered a TLS handshake without TLS.
-func isPlaintext(err error) bool {
-	_, ok := errors.AsType[tls.RecordHeaderError](err)
-	return ok
-}
-
-const submissionRemedy = "Check the backend's log. The usual causes are a milter, the authentication service and a per-client limit."
-
-// isPolicyRefusal reports whether a server has deferred a login without blaming itself.
-func isPolicyRefusal(err error) bool {
-	refusal, ok := errors.AsType[health.LoginRefusal](err)
-	return ok && refusal.IsPolicy()
-}
-
-// isSilent reports whether a service accepts connections, but sends no greeting.
-func isSilent(s health.Status) bool {
-	err, ok := errors.AsType[net.Error](s.Err)
-	return s.Outcome == health.Busy && ok && err.Timeout()
-}
-
-func serviceProblem(b *BackendFacts, s health.Status) Problem {
-	name := b.name()
-	service := serviceNames[s.Service]
-	// The director takes timeouts beside working sessions for a full listen queue, but a firewall is as
-	// likely.
-	failedToConnect := s.State == health.Suspect || s.State == health.Unreachable || s.Outcome == health.Timeout
-	// A server that does not greet is merely full only if its sessions prove it.
-	hangs := isSilent(s) && !s.SessionsAnswer
-	hangsUp := s.Outcome == health.Busy && !isSilent(s) && b.Symptoms.Sessions == 0
-	full := s.State == health.Full && s.Outcome != health.Timeout || s.State == health.Suspect && s.Outcome == health.Busy
-	users := s.Accounts
-	var p Problem
-	switch {
-	case isUntrusted(s.Err):
-		p = newProblem(BackendUnreachable, name, "The certificate of the backend %s is not trusted, so %s fail.", name, service)
-		p.Impact = "This node opens no new connections to it. Established sessions stay."
-		if b.Pool {
-			p.Impact += " A user who needs a new one fails over, if the node trusts another backend of the pool."
-		}
-		p.Remedy = certificateRemedy(s.Err)
-		users = slices.Concat(b.Users, b.TurnedAway)
-	case isPlaintext(s.Err) && s.Service == health.IMAP:
-		p = newProblem(BackendUnreachable, name, "The backend %s does not use implicit TLS at this port, so %s fail.", name, service)
-		p.Remedy = `Set tls = "starttls" in the [[upstream]], or use the backend's port for implicit TLS.`
-		users = slices.Concat(b.Users, b.TurnedAway)
-	case hangsUp:
-		p = newProblem(BackendUnreachable, name, "The backend %s closes connections for %s at once.", name, service)
-		p.Remedy = "Check the backend's log. It may be at a limit, or expect a PROXY header (send_proxy) or a different TLS mode (tls)."
-		users = slices.Concat(b.Users, b.TurnedAway)
-	case full && !hangs:
-		const text = "The backend %s accepts no further %s: it is at a connection limit, overloaded, or hangs."
-		p = newProblem(BackendFull, name, text, name, service)
-	case hangs, failedToConnect && s.Outcome == health.Busy:
-		const text = "The backend %s accepts connections for %s, but does not answer: it hangs, is very slow, or is at its process limit."
-		p = newProblem(BackendUnreachable, name, text, name, service)
-		p.Remedy = "Check the backend's load, log and process limit (Dovecot: process_limit), and that tls in the [[upstream]] matches the port. " +
-			"The backend may also expect a PROXY header (send_proxy)."
-		users = slices.Concat(b.Users, b.TurnedAway)
-	case s.Outcome == health.Unexplained:
-		p = newProblem(BackendFailing, name, "The backend %s turns new connections away, so %s fail.", name, service)
-		p.Remedy = "The cause quotes the backend's answer. Its log has the reason."
-	case failedToConnect && s.Outcome != health.Failed && s.Service == health.IMAP:
-		p = newProblem(BackendUnreachable, name, "The backend %s is unreachable.", name)
-		users = slices.Concat(b.Users, b.TurnedAway)
-	case failedToConnect && s.Outcome != health.Failed:
-		p = newProblem(BackendUnreachable, name, "The backend %s is unreachable for %s.", name, service)
-	case isPolicyRefusal(s.Err) && len(s.Accounts) < clientstage.MinRefusedUsers:
-		p = newProblem(UsersFailing, name, "The backend %s defers %s.", name, service)
-		p.Remedy = submissionRemedy
-	default:
-		p = newProblem(BackendFailing, name, "The backend %s answers, but %s fail.", name, service)
-		if s.SparesSessions {
-			p.Impact = "New logins fail. Established sessions stay."
-			p.Remedy = "The cause quotes the backend's answer. Its log has the reason."
-		}
-		if s.Service == health.LMTP && b.RefusesAll {
-			p.Impact = "All nodes defer the mail that this backend refuses, until it accepts a recipient."
-			p.Remedy = fmt.Sprintf(`Check the backend's user database. If you have removed these users, run "imapd upstream up %s".`, name)
-		}
-		if s.Service == health.Submission {
-			p.Remedy = submissionRemedy
-		}
-	}
-	switch {
-	case s.Service == health.LMTP && p.Kind == BackendUnreachable:
-		users = slices.Concat(s.Accounts, b.Symptoms.Recipients)
-	case s.Service == health.IMAP:
-		users = slices.Concat(users, b.CutOff)
-	}
-	if s.Err != nil {
-		p = p.because(s.Err.Error())
-	}
-	if p.Kind == BackendUnreachable {
-		p.Impact = cmp.Or(serviceImpacts[s.Service], p.Impact)
-	}
-	if s.Service == health.IMAP && len(b.TurnedAway) > 0 { // also if they are too few for a symptom
-		p.Stages = []string{"imap " + string(clientstage.Login)}
-	}
-	p.protocols = protocolsOf(s.Service)
-	p.evidence = evidenceOf(s)
-	if p.Kind == BackendFull {
-		return p.causedBy(users...)
-	}
-	return p.affecting(users...)
 }
 
 func (c *checker) checkMoves() {

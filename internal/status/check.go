@@ -59,6 +59,7 @@ func check(f *Facts, samples []sample) []Problem {
 	c.checkOutages()
 	c.checkDisk()
 	c.checkBackends()
+	c.checkSubmission()
 	c.checkMoves()
 	c.checkUnwatched()
 	c.checkLoginQueues()

@@ -29,23 +29,25 @@ type Facts struct {
 	Certificates        []Certificate
 	Clock               ClockFacts
 
-	Symptoms  []clientstage.Symptom // their groups are backends, and "" for local users
-	Stages    []clientstage.Count
-	Refused   []clientstage.RefusedRecipient
-	Reported  []ReportedProblem
-	Store     StoreFacts
-	Cluster   ClusterFacts
-	Backends  []BackendFacts
-	Polled    []UserMailboxes // because of a connection limit
-	Unwatched []UserMailboxes
-	SlowMoves map[string][]string // the users whose writes hold up their move, by server
-	Groups    []Group
-	Watches   []Failure // of watched accounts
-	Devices   []Failure // by push server, or by the reason of a suspension
-	Grants    []GrantFailure
-	Faults    []ClientFault
-	Counters  Counters
-	Latencies Latencies
+	Symptoms []clientstage.Symptom // their groups are backends, and "" for local users
+	Stages   []clientstage.Count
+	Refused  []clientstage.RefusedRecipient
+	Reported []ReportedProblem
+	Store    StoreFacts
+	Cluster  ClusterFacts
+	Backends []BackendFacts
+	// Submission is the submission server of the local users, or nil.
+	Submission *BackendFacts
+	Polled     []UserMailboxes // because of a connection limit
+	Unwatched  []UserMailboxes
+	SlowMoves  map[string][]string // the users whose writes hold up their move, by server
+	Groups     []Group
+	Watches    []Failure // of watched accounts
+	Devices    []Failure // by push server, or by the reason of a suspension
+	Grants     []GrantFailure
+	Faults     []ClientFault
+	Counters   Counters
+	Latencies  Latencies
 }
 
 // Reload is the outcome of the last reload of the configuration.

@@ -99,7 +99,7 @@ const (
 func evidenceOf(s health.Status) evidence {
 	mayBeFull := s.State == health.Full || s.SparesSessions || s.Outcome == health.Unexplained
 	switch {
-	case s.Outcome == health.Refused, s.Outcome == health.Unusable:
+	case s.Outcome == health.Refused, s.Outcome == health.Unusable, s.Outcome == health.NoLogin:
 		return unrelated
 	case !s.NamesCause():
 		return silence

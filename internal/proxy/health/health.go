@@ -62,6 +62,8 @@ const (
 	// Unusable means that this node cannot use new connections, for example because it does not trust the
 	// certificate. That says nothing about established sessions.
 	Unusable
+	// NoLogin means that the server offers none of the ways in which the node logs in. Only inspections have it.
+	NoLogin
 )
 
 // mayMeanFull reports whether established sessions may still work.

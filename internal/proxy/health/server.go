@@ -81,6 +81,8 @@ type service struct {
 
 	check   Result    // see Server.Checked
 	checkAt time.Time // when it was reported
+
+	inspection inspection
 }
 
 func newServer(m *Monitor, key serverKey) *Server {

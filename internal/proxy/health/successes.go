@@ -153,7 +153,8 @@ func (m *Monitor) Questions(asked time.Time) (list []Question) {
 	for _, s := range servers {
 		accounts := s.failedAfter(after)
 		inboxes := s.newInboxesAfter(after)
-		if len(accounts)+len(inboxes)+len(deliveries[s]) > 0 || s.hasIncidentsAfter(after) || m.isCompared(s.key.upstream, after) {
+		needsSuccesses := s.hasIncidentsAfter(after) || m.isCompared(s.key.upstream, after) || s.missesLogin()
+		if len(accounts)+len(inboxes)+len(deliveries[s]) > 0 || needsSuccesses {
 			list = append(list, Question{
 				Upstream:   s.key.upstream,
 				Address:    s.key.address,

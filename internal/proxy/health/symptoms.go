@@ -52,8 +52,10 @@ type Symptoms struct {
 	ErrorServices []Service
 	// Loops means that the IMAP address leads back to this node, or to one with the same backend.
 	Loops bool
-	// Checks has the services whose last check has failed, unless they have greeted since.
+	// Checks has the services whose last check or inspection has failed, unless they have worked since.
 	Checks []Status
+	// SlowServices are those whose inspections take long, but have not failed.
+	SlowServices []Service
 	// CertificateEnds is the end of the IMAP service's certificate if that is near, and otherwise zero.
 	CertificateEnds time.Time
 	// Sessions is the number of established IMAP sessions.
@@ -318,6 +320,7 @@ func (s *Server) Symptoms() Symptoms {
 		out.CertificateEnds = s.validUntil
 	}
 	out.Checks = s.failedChecks(now)
+	out.SlowServices = s.slowServices(now)
 	out.Busy = s.busyServices(now)
 	out.Recipients = s.waitingRecipients(now)
 	return out
@@ -334,6 +337,10 @@ func (s *Server) certificateEndsSoon(now time.Time) bool {
 func (s *Server) failedChecks(now time.Time) (list []Status) {
 	for _, name := range services {
 		svc := s.services[name]
+		if s.inspectionFails(name, now) {
+			list = append(list, Status{Service: name, State: Suspect, Advisory: true, Outcome: svc.inspection.Outcome, Err: svc.inspection.Err})
+			continue
+		}
 		current := svc.checkAt.After(svc.checked) && now.Sub(svc.checkAt) < 2*QuietAfter
 		if svc.check.Err == nil || !current {
 			continue
@@ -415,7 +422,7 @@ func (s *Server) CheckDue(name Service) bool {
 	s.monitor.mu.Lock()
 	svc := s.services[name]
 	sinceCheck := time.Since(svc.checkAt)
-	retry := svc.check.Err != nil && sinceCheck >= retryEvery
+	retry := svc.check.Err != nil && sinceCheck >= retryEvery || svc.inspection.needsRepetition()
 	quiet := name != IMAP && min(sinceCheck, time.Since(svc.checked)) >= QuietAfter
 	s.monitor.mu.Unlock()
 	return retry || quiet || s.ProbeDue(name)

@@ -38,6 +38,8 @@ type Target struct {
 	// Sender, if not empty, is the only address from which a submission may send. The login at the
 	// server is then another account's, so the server would allow that account's addresses too.
 	Sender string
+	// HidesLogin is set by a client's login if the server has not offered any. That may work all the same.
+	HidesLogin bool
 
 	// The remaining fields may be nil.
 
@@ -178,18 +180,24 @@ func (t *Target) leaseErr() error {
 
 // open prepares a new connection for the login of a client at remote, and sets s.features.
 func (s *server) open(service Service, remote netip.Addr) (err error) {
+	if err := s.prepare(remote); err != nil {
+		return err
+	}
+	s.features, err = protocols[service].open(s)
+	return err
+}
+
+// prepare does what a server needs before it greets.
+func (s *server) prepare(remote netip.Addr) error {
 	if s.SendProxy {
 		if err := clientconn.WriteProxyHeader(s.socket, remote); err != nil {
 			return err
 		}
 	}
 	if s.TLS != nil && s.Implicit {
-		if err := s.startTLS(); err != nil {
-			return err
-		}
+		return s.startTLS()
 	}
-	s.features, err = protocols[service].open(s)
-	return err
+	return nil
 }
 
 // logInTo logs in to t, and returns the server's response.
@@ -198,6 +206,7 @@ func (c *client) logInTo(ctx context.Context, t *Target) (s *server, r response,
 		return c.openLocal(ctx, t)
 	}
 	s, err = c.srv.connect(ctx, c.o.Service, t, c, func(ctx context.Context, s *server) (err error) {
+		t.HidesLogin = !offersLogin(c.o.Service, s.features)
 		r, err = protocols[c.o.Service].login(ctx, s, c)
 		if err == nil && !r.ok {
 			return s.explainDistrust(c.o.Service, refusedError{s.explainOAuth(c.o.Service, r)})

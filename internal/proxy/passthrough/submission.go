@@ -175,10 +175,15 @@ func smtpMechanisms(features []string) (list []string) {
 	return list
 }
 
+// takesLoginByXClient reports whether a server leaves the check of passwords to the proxy, as one that was behind
+// nginx may do.
+func takesLoginByXClient(features []string) bool {
+	attributes, _ := fields(features, "XCLIENT")
+	return len(smtpMechanisms(features)) == 0 && has(attributes, "LOGIN")
+}
+
 func (p submission) login(ctx context.Context, s *server, c *client) (response, error) {
-	attributes, _ := fields(s.features, "XCLIENT")
-	// A server that was behind nginx may leave the check of passwords to the proxy.
-	if len(smtpMechanisms(s.features)) == 0 && has(attributes, "LOGIN") {
+	if takesLoginByXClient(s.features) {
 		return p.loginByXClient(ctx, s, c)
 	}
 	// A server that does not trust this node refuses XCLIENT, and can still check the password. So
