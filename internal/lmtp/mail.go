@@ -7,6 +7,7 @@ import (
 	"strings"
 
 	"github.com/starling-mail/starling/internal/filters/mta"
+	"github.com/starling-mail/starling/internal/frontend/clientstage"
 	"github.com/starling-mail/starling/internal/mailstore"
 )
 
@@ -30,6 +31,8 @@ type mail struct {
 	mtaStop         context.Context // see mtaContext
 	releaseMTAStop  func()
 	mtaTime         mta.Budget
+
+	pending []clientstage.Pending // the attempts of all recipients; empty outside of LMTP
 
 	// beforeDot is called before another server gets the end of the message. Its error aborts the mail. May be nil.
 	beforeDot func() error

@@ -220,6 +220,7 @@ func (s *session) LMTPData(r io.Reader, status smtp.StatusCollector) error {
 		pending[i] = s.beginDelivery(to.address)
 		defer pending[i].Cancel() // in case of a panic
 	}
+	m.pending = pending
 	passed := tx.hops.deliver(s.srv, m, tx.recipients)
 	for i, to := range tx.recipients {
 		err := passed[to.address]

@@ -24,6 +24,19 @@ func (s *session) beginDelivery(address string) clientstage.Pending {
 	return s.srv.frontend.Stages().Begin(attempt)
 }
 
+// pauseAttempts precedes the waiting for sieve.smtp. That is a problem of its own, and no slow delivery.
+func (m *mail) pauseAttempts() (resume func()) {
+	var resumes []func()
+	for _, attempt := range m.pending {
+		resumes = append(resumes, attempt.Pause())
+	}
+	return func() {
+		for _, resume := range resumes {
+			resume()
+		}
+	}
+}
+
 // bareName returns one name for all details of an address, or "" for an invalid address.
 func (s *Server) bareName(address string) string {
 	candidates, _ := s.o.Names.Recipients(address)

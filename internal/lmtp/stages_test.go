@@ -1,47 +1,32 @@
 package lmtp
 
 import (
-	"context"
-	"slices"
 	"testing"
-
-	"github.com/emersion/go-smtp"
+	"testing/synctest"
 
 	"github.com/starling-mail/starling/internal/frontend/clientstage"
-	"github.com/starling-mail/starling/mailbox"
 )
 
-func TestDeliveryResults(t *testing.T) {
-	s := &session{srv: New(Options{Store: newFakeStore()}), ctx: context.Background()}
-	for _, test := range []struct {
-		err  error
-		want clientstage.Outcome
-	}{
-		{nil, clientstage.OK},
-		{failed("append", mailbox.Unavailable), clientstage.Failed},
-		{&smtp.SMTPError{Code: 451, EnhancedCode: smtp.EnhancedCode{4, 2, 0}}, clientstage.Failed},
-		{failed("append", mailbox.OverQuota), clientstage.Refused},
-		{failed("recipient", mailbox.NonExistent), clientstage.Refused},
-	} {
-		if got := s.deliveryResult(test.err).Outcome; got != test.want {
-			t.Errorf("%v is %v, want %v", test.err, got, test.want)
+// TestWaitingForTheMTAIsNoSlowDelivery: the other recipients of the mail wait too. A hang afterwards still counts.
+func TestWaitingForTheMTAIsNoSlowDelivery(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		node := newFilterSite(t).node()
+		stages := node.frontend.Stages()
+		m := &mail{stop: t.Context()}
+		for _, user := range []string{"ann", "bob", "cat"} {
+			m.pending = append(m.pending, stages.Begin(clientstage.Attempt{Protocol: "lmtp", Stage: clientstage.Delivery, User: user}))
 		}
-	}
-}
-
-// TestRefusedRecipientsAreRecorded: all details of an address are one recipient.
-func TestRefusedRecipientsAreRecorded(t *testing.T) {
-	s := newTestServer(t, nil)
-	c := s.client(t)
-	send(t, c, "", "text", "x+1@example.net", "x+2@example.net", "x+3@example.net", "x+4@example.net", "x+5@example.net")
-	if got := s.frontend.Stages().Symptoms(); got != nil {
-		t.Errorf("%+v", got)
-	}
-	send(t, c, "", "text", "x2@example.net", "x3@example.net", "x4@example.net", "x5@example.net")
-	isDelivery := func(s clientstage.Symptom) bool {
-		return s.Stage == clientstage.Delivery && s.Extent == clientstage.Most
-	}
-	if got := s.frontend.Stages().Symptoms(); !slices.ContainsFunc(got, isDelivery) {
-		t.Errorf("%+v", got)
-	}
+		_, stopWaiting := (&delivery{srv: node, mail: m}).mtaContext(t.Context())
+		defer m.releaseMTAStop()
+		synctest.Sleep(clientstage.HangAfter)
+		waiting := stages.Symptoms()
+		stopWaiting()
+		if afterwards := stages.Symptoms(); len(waiting)+len(afterwards) > 0 {
+			t.Errorf("got %+v, and then %+v", waiting, afterwards)
+		}
+		synctest.Sleep(clientstage.HangAfter)
+		if got := stages.Symptoms(); len(got) != 1 || got[0].Extent != clientstage.Most {
+			t.Errorf("while the store hangs: got %+v", got)
+		}
+	})
 }

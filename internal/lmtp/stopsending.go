@@ -31,7 +31,9 @@ func (d *delivery) mtaContext(ctx context.Context) (_ context.Context, cancel fu
 		end(errStopping)
 	}
 	stop := context.AfterFunc(m.mtaStop, func() { end(errStopping) })
+	resume := m.pauseAttempts()
 	return waiting, func() {
+		resume()
 		stop()
 		end(nil)
 	}

@@ -261,6 +261,7 @@ func (n *Node) newSASL(c *config.Config) *saslsocket.Server {
 		Log:            n.log,
 		MaxConnections: c.SASL.MaxConnections,
 		MaxLogins:      c.SASL.MaxLogins,
+		Stages:         &n.frontends.Stages,
 		Timeout:        c.SASL.Timeout,
 		Trusted:        c.SASL.Trusted,
 	})
@@ -276,7 +277,7 @@ type verifyOnly struct {
 // Authenticate verifies and records a login for sending mail.
 func (v verifyOnly) Authenticate(ctx context.Context, remote netip.Addr, c auth.Credentials) (auth.Login, error) {
 	c.Protocol = auth.ProtocolSMTP
-	attempt := clientstage.Attempt{Protocol: "sasl", Stage: clientstage.Login, Address: remote, User: c.User, Password: c.Password}
+	attempt := clientstage.Attempt{Protocol: clientstage.SASL, Stage: clientstage.Login, Address: remote, User: c.User, Password: c.Password}
 	pending := v.node.frontends.Stages.Begin(attempt)
 	defer pending.Cancel() // in case of a panic
 	login, err := v.AuthenticateWith(ctx, remote, c, v.node.proxy.Check)

@@ -209,3 +209,13 @@ func forwardTo(ln net.Listener, address string, forwarding *sync.WaitGroup) {
 		forwarding.Go(func() { pass(client, server) })
 	}
 }
+
+func TestStatusOfUntrustedSASLClient(t *testing.T) {
+	s := runningNode(t, "[sasl]\ntrusted = ['192.0.2.1/32']\n[[listen]]\naddress = '127.0.0.1:0'\nprotocol = 'sasl'\n")
+	mta, err := net.Dial("tcp", s.Addresses()["sasl"])
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer mta.Close()
+	awaitProblem(t, s, "sasl.trusted")
+}

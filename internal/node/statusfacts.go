@@ -55,6 +55,7 @@ func (s *Server) gatherFacts(stored storedFacts) *status.Facts {
 		Devices:  stored.devices,
 		Faults:   s.clientFaults(),
 	}
+	f.SlowOutages = s.frontends.Stages.SlowOutages(s.newPlaceFinder())
 	f.AwaitingCPU = s.frontends.Admission.Overdue() + s.hasher.Overdue()
 	f.Reload = s.status.lastReload()
 	f.OpenFiles, f.MaxFiles = openFiles()

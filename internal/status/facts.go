@@ -30,12 +30,14 @@ type Facts struct {
 	Clock               ClockFacts
 
 	Symptoms []clientstage.Symptom // their groups are backends, and "" for local users
-	Stages   []clientstage.Count
-	Refused  []clientstage.RefusedRecipient
-	Reported []ReportedProblem
-	Store    StoreFacts
-	Cluster  ClusterFacts
-	Backends []BackendFacts
+	// SlowOutages are those of clientstage.Recorder.SlowOutages.
+	SlowOutages []clientstage.Symptom
+	Stages      []clientstage.Count
+	Refused     []clientstage.RefusedRecipient
+	Reported    []ReportedProblem
+	Store       StoreFacts
+	Cluster     ClusterFacts
+	Backends    []BackendFacts
 	// Submission is the submission server of the local users, or nil.
 	Submission *BackendFacts
 	Polled     []UserMailboxes // because of a connection limit

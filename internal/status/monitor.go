@@ -41,6 +41,7 @@ type Monitor struct {
 	causes    recentCauses
 	flaps     flapGuard
 	outages   lastingOutages
+	explained explainedOutages
 }
 
 // A sample has the counters at one moment.
@@ -71,6 +72,7 @@ func (m *Monitor) Update(f *Facts) Report {
 	problems = m.causes.addSymptoms(f, problems)
 	problems = m.flaps.hold(problems, f.Time)
 	problems = m.outages.hold(f, problems)
+	problems = m.explained.addSlowOutages(f, m.causes, problems)
 	m.date(problems, f.Time)
 	escalateShortages(f, problems)
 	slices.SortFunc(problems, compareProblems)

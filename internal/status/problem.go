@@ -54,6 +54,7 @@ type Problem struct {
 	protocols []string             // the only ones that the problem can disturb; nil: any
 	upstream  string               // the only one whose users it can disturb; empty: any
 	inferred  bool                 // from traffic, and not checked directly
+	probed    bool                 // a probe has found it, and will find its end
 	evidence  evidence             // of a backend's service
 	symptom   *clientstage.Symptom // that it explains, or nil
 }

@@ -172,6 +172,7 @@ func serviceProblem(b *BackendFacts, s health.Status) Problem {
 	}
 	p.protocols = protocolsOf(s.Service)
 	p.evidence = evidenceOf(s)
+	p.probed = s.Outcome == health.NoLogin || s.Outcome == health.Unexplained
 	if p.Kind == BackendFull {
 		return p.causedBy(users...)
 	}

@@ -194,6 +194,8 @@ func impactOnMost(s *clientstage.Symptom) string {
 		return "Most " + stageWords[s.Stage] + " hang."
 	case s.Protocol == "lmtp" && isAdmission(s):
 		return "Most mail waits at the MTA."
+	case s.Protocol == clientstage.SASL && isAdmission(s):
+		return "Most users cannot send mail."
 	case isAdmission(s):
 		return "Most users cannot connect."
 	}
@@ -296,6 +298,8 @@ func symptomProblem(node string, s *clientstage.Symptom) Problem {
 		p.Impact = impactOnMost(s)
 	case p.Kind == ClientsRefused && s.Protocol == "lmtp":
 		p.Impact = "Mail from these MTAs is not delivered, and waits in their queues."
+	case p.Kind == ClientsRefused && s.Protocol == clientstage.SASL:
+		p.Impact = "These MTAs cannot verify passwords, so users cannot send mail through them."
 	case p.Kind == StageFailing:
 		p.Impact = "Some " + stageWords[s.Stage] + " fail."
 	}

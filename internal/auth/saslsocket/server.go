@@ -11,6 +11,7 @@ import (
 
 	"github.com/starling-mail/starling/internal/auth"
 	"github.com/starling-mail/starling/internal/frontend"
+	"github.com/starling-mail/starling/internal/frontend/clientstage"
 	"github.com/starling-mail/starling/internal/telemetry/loglimit"
 )
 
@@ -35,6 +36,7 @@ type Options struct {
 	// Trusted are the addresses that may connect by TCP. Unix sockets are protected by their file
 	// permissions.
 	Trusted []netip.Prefix
+	Stages  *clientstage.Recorder // gets the refused connections; may be nil
 	Log     zerolog.Logger
 }
 
@@ -54,6 +56,7 @@ func New(o Options) *Server {
 		Limits:     frontend.Limits{Connections: o.MaxConnections, WriteTimeout: o.Timeout},
 		LimitKey:   "sasl.max_connections",
 		TrustedKey: "sasl.trusted",
+		Stages:     o.Stages,
 		Log:        o.Log,
 	})}
 }
@@ -63,7 +66,7 @@ func New(o Options) *Server {
 // error if ln has failed before ctx ended.
 func (s *Server) Serve(ctx context.Context, ln net.Listener) error {
 	open := func(nc *frontend.Conn) frontend.Client { return s.open(ctx, nc) }
-	return s.frontend.Run(ctx, ln, frontend.Listener{Protocol: "sasl", Open: open}, s.o.Timeout)
+	return s.frontend.Run(ctx, ln, frontend.Listener{Protocol: clientstage.SASL, Open: open}, s.o.Timeout)
 }
 
 // complain logs an error, but only one of many similar ones.

@@ -12,7 +12,11 @@ const (
 	// failureLife is how long a Failure counts if no further mail shows the MTA's state.
 	failureLife = time.Hour
 	maxUsers    = 100
+	// hangsAfter is the wait from which the MTA counts as Unreachable, although it may still reply.
+	hangsAfter = 10 * time.Second
 )
+
+var errHangs = errors.New("no reply within " + hangsAfter.String())
 
 // A Fault is a class of failures with one remedy.
 type Fault int
@@ -49,12 +53,42 @@ func (c *Client) Failure() (_ Failure, isFailing bool) {
 	defer h.mu.Unlock()
 	failure := h.current()
 	failure.Users = slices.Clone(failure.Users)
+	for w := range h.waits {
+		if time.Since(w.began) >= hangsAfter {
+			failure.Fault = Unreachable
+			failure.Err = &Error{Step: "a mail is waiting", Err: errHangs}
+			failure.Users = append(failure.Users, w.user)
+		}
+	}
 	return failure, failure.Fault != 0
 }
 
 type health struct {
-	mu   sync.Mutex
-	last Failure
+	mu    sync.Mutex
+	last  Failure
+	waits map[*wait]bool
+}
+
+// A wait is a step of a Transaction that is running.
+type wait struct {
+	began time.Time
+	user  string
+}
+
+// await records that a user's mail waits for the MTA until the call of ended.
+func (h *health) await(user string) (ended func()) {
+	w := &wait{time.Now(), user}
+	h.mu.Lock()
+	defer h.mu.Unlock()
+	if h.waits == nil {
+		h.waits = make(map[*wait]bool)
+	}
+	h.waits[w] = true
+	return func() {
+		h.mu.Lock()
+		defer h.mu.Unlock()
+		delete(h.waits, w)
+	}
 }
 
 // current returns the last Failure unless it has expired. The caller holds mu.

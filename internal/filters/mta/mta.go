@@ -63,6 +63,7 @@ func (c *Client) Begin(ctx context.Context, budget *Budget, e Envelope) *Transac
 	budget.allowFor(len(e.To))
 	ctx, spent := budget.spend(ctx)
 	defer spent()
+	defer c.health.await(e.User)()
 	t := &Transaction{client: c, budget: budget, user: e.User}
 	failure := t.connect(ctx)
 	if failure == nil {
@@ -163,6 +164,7 @@ func (t *Transaction) sendRecipient(ctx context.Context, to string) *Error {
 func (t *Transaction) Send(ctx context.Context, text io.Reader) *Error {
 	ctx, spent := t.budget.spend(ctx)
 	defer spent()
+	defer t.client.health.await(t.user)()
 	defer t.watch(ctx)()
 	_, err := t.command(354, "DATA")
 	if err != nil {

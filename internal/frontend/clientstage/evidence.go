@@ -256,7 +256,7 @@ func (ev evaluator) addRetries(e *evidence) {
 // hang, because the node and its backends delay guessers.
 func (ev evaluator) addPending(e *evidence) {
 	for _, p := range ev.recorder.pending {
-		waited := ev.now.Sub(p.at)
+		waited := p.waited(ev.now)
 		if p.Protocol != ev.protocol || p.Stage != ev.stage || waited < SlowAfter || ev.ignores(p.knownUser) {
 			continue
 		}

@@ -63,6 +63,8 @@ type record struct {
 	// unknownLogins repeats the logins in addresses by name, since all users may share one address.
 	unknownLogins lru.Map[unknownLogin, history]
 
+	lastResults lastResults
+
 	lastFailure time.Time            // of any history
 	lastSuccess map[string]time.Time // by operation
 }
@@ -101,6 +103,16 @@ type begun struct {
 	Attempt
 	knownUser string // empty unless the attempt is certainly that of this user
 	at        time.Time
+	paused    bool          // see Pending.Pause
+	pausedFor time.Duration // in all earlier pauses
+}
+
+// waited returns the time that counts for a slow attempt.
+func (b *begun) waited(now time.Time) time.Duration {
+	if b.paused {
+		return 0
+	}
+	return now.Sub(b.at) - b.pausedFor
 }
 
 // Record adds an attempt that has ended.
@@ -148,7 +160,36 @@ func (p Pending) End(result Result) {
 	entry, running := r.pending[p.id]
 	if running {
 		delete(r.pending, p.id)
+		result.Bulk = result.Bulk || entry.waited(now) < SlowAfter
 		r.add(p.attempt, now.Sub(entry.at), result, now)
+	}
+}
+
+// Pause keeps the time until the call of resume from making the attempt slow. It is for waiting for a server
+// whose problems are reported by themselves.
+func (p Pending) Pause() (resume func()) {
+	began := time.Now()
+	p.update(func(entry *begun) { entry.paused = true })
+	return func() {
+		p.update(func(entry *begun) {
+			entry.paused = false
+			entry.pausedFor += time.Since(began)
+		})
+	}
+}
+
+// update changes an attempt that is still pending.
+func (p Pending) update(change func(*begun)) {
+	r := p.recorder
+	if r == nil {
+		return
+	}
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	entry, running := r.pending[p.id]
+	if running {
+		change(&entry)
+		r.pending[p.id] = entry
 	}
 }
 
@@ -224,6 +265,10 @@ func (r *Recorder) add(a Attempt, took time.Duration, result Result, now time.Ti
 	case a.Stage == Delivery:
 		r.known.addRecipient(user, now)
 		r.Callouts.Delivered(callout.ThisNode)
+	}
+
+	if user != "" {
+		record.lastResults.add(a, user, result, now)
 	}
 
 	failed := result.Outcome != OK && result.Outcome != Aborted

@@ -33,8 +33,11 @@ const (
 	Idle Stage = "idle"
 )
 
-// Admin is the protocol of the listener for health checks and metrics.
-const Admin = "admin"
+// The protocols that no mail client speaks, besides LMTP.
+const (
+	Admin = "admin" // of the listener for health checks and metrics
+	SASL  = "sasl"  // by which an MTA verifies passwords
+)
 
 // An Outcome says how an attempt has ended.
 type Outcome uint8

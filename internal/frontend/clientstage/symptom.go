@@ -385,6 +385,10 @@ func (ev evaluator) hasEverWorked() bool {
 	if ev.stage == Delivery || ev.protocol == "lmtp" {
 		return ev.recorder.known.recipients.Size() > 0
 	}
+	if ev.protocol == SASL && ev.isEntrance() { // only the MTA's own logins show that it gets in
+		logins := ev.recorder.stages[stageKey{SASL, Login}]
+		return logins != nil && logins.counts[OK] > 0
+	}
 	return ev.recorder.known.logins.Size() > 0
 }
 
