@@ -30,13 +30,24 @@ func TestRefusedCommandResult(t *testing.T) {
 		{"APPEND", false, imap.ResponseCodeOverQuota, mailbox.OverQuota, clientstage.Refused},
 		{"STORE", false, imap.ResponseCodeCannot, mailbox.Other, clientstage.Refused},
 		{"SELECT", false, imap.ResponseCodeServerBug, mailbox.Other, clientstage.Failed},
-		{"SELECT", false, "", mailbox.Unavailable, clientstage.Failed},
+		{"SELECT", false, "TEMPFAIL", mailbox.Unavailable, clientstage.Failed},
+		{"SELECT", false, imap.ResponseCodeCannot, mailbox.Unavailable, clientstage.Aborted},
+		{"SELECT", false, "", mailbox.Unavailable, clientstage.Aborted},
+		{"SELECT", true, "", mailbox.Unavailable, clientstage.Refused},
 	} {
 		answer := &statusError{imap.StatusResponseTypeNo, test.code, "text"}
 		refused := refusedCommand{name: test.name, namesInbox: test.namesInbox, answer: answer, cause: &mailbox.Error{Kind: test.kind}}
 		if got := refused.result(); got.Outcome != test.want || got.Err == nil || got.Severe {
 			t.Errorf("%+v: got %+v", test, got)
 		}
+	}
+}
+
+func TestServerErrorWithoutCode(t *testing.T) {
+	answer := &statusError{imap.StatusResponseTypeNo, "", "System I/O error"}
+	refused := refusedCommand{name: "SELECT", answer: answer, cause: &mailbox.Error{Kind: mailbox.Unavailable}}
+	if got := refused.result(); got.Outcome != clientstage.Failed {
+		t.Errorf("got %+v", got)
 	}
 }
 

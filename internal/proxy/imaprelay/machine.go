@@ -4,6 +4,8 @@ import (
 	"errors"
 	"time"
 
+	"github.com/emersion/go-imap/v2"
+
 	"github.com/starling-mail/starling/internal/proxy/refusal"
 	"github.com/starling-mail/starling/mailbox"
 )
@@ -118,14 +120,20 @@ type Result struct {
 	NamesInbox    bool // the mailbox among the arguments is INBOX
 }
 
+func (r Result) verdict() refusal.Verdict {
+	return refusal.Classify(refusal.Response{Command: r.Name, Code: imap.ResponseCode(r.Code), Text: r.Text, Arguments: r.Arguments})
+}
+
+// IsTemporary reports whether the code or the words of a refusal say that the command may succeed later.
+func (r Result) IsTemporary() bool { return r.verdict().Temporary }
+
 // KindByText returns NonExistent or Unavailable if the backend's words say so in a refusal without a response
 // code, and otherwise Other.
 func (r Result) KindByText() mailbox.Kind {
 	if r.Code != "" {
 		return mailbox.Other
 	}
-	verdict := refusal.Classify(refusal.Response{Command: r.Name, Text: r.Text, Arguments: r.Arguments})
-	switch verdict.Reason {
+	switch r.verdict().Reason {
 	case refusal.NonExistent:
 		return mailbox.NonExistent
 	case refusal.Temporary:
