@@ -89,7 +89,7 @@ func accountWrites() []write {
 // otherWrites has the remaining operations that are no GET, by the reason why these tests leave them out.
 var otherWrites = map[string]string{
 	"only reads": `ExportUsers EffectiveRights CheckStore CheckGrant GetAccessToken GetDrainWait ListMigrations ExplainMigration
-		Trace TestDevice changesSince`,
+		GetWithdrawal Trace TestDevice changesSince`,
 	"one commit for an account that it has looked up": "AddDevice RemoveDevice ResumeDevices ClaimScriptLink",
 	"takes the ID of an account or a mailbox; package transfer tests the interruption of imports": `create createFor subscribe
 		unsubscribe deleteMailbox addImportPart deleteImportPart adoptUIDs raiseModSeq changeFlags remove`,

@@ -102,6 +102,7 @@ var operations = []handler{
 	answers[ListServers]("GET /v1/servers", ""),
 	answers[ChangeServer]("PUT /v1/servers", "upstream"),
 	answers[GetDrainWait]("POST /v1/servers/drain-wait", ""),
+	answers[GetWithdrawal]("POST /v1/servers/withdrawal", ""),
 	answers[ServerOf]("GET /v1/users/{user}/server", ""),
 	answers[MoveToServer]("PUT /v1/users/{user}/server", "upstream move"),
 	answers[DropDecisions]("POST /v1/dropped-decisions", "upstream move"), // --back

@@ -19,6 +19,8 @@ type Director interface {
 	Change(ctx context.Context, c ChangeServer) (Decided, error)
 	// DrainWait returns how long the drain of a server would wait now.
 	DrainWait(server string) (DrainWait, error)
+	// Withdrawal checks the other servers of a pool, and returns Servers.Withdrawal.
+	Withdrawal(ctx context.Context, server string) (Withdrawal, error)
 }
 
 // Servers are the servers behind all nodes.

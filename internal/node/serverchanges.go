@@ -8,6 +8,8 @@ import (
 	"slices"
 	"strconv"
 	"strings"
+	"sync"
+	"time"
 
 	"github.com/starling-mail/starling/internal/admin"
 	"github.com/starling-mail/starling/internal/base/display"
@@ -225,6 +227,27 @@ func (s servers) DrainWait(server string) (admin.DrainWait, error) {
 	}
 	delay, vacated := s.director.DrainWait(name)
 	return admin.DrainWait{Seconds: int(math.Ceil(delay.Seconds())), Vacated: vacated}, nil
+}
+
+// Withdrawal implements admin.Director.
+func (s servers) Withdrawal(ctx context.Context, server string) (admin.Withdrawal, error) {
+	const patience = 4 * time.Second // for the probes; "down" may be urgent
+	name, err := s.fullName(server)
+	if err != nil {
+		return admin.Withdrawal{}, err
+	}
+	ctx, cancel := context.WithTimeout(ctx, patience)
+	defer cancel()
+	var probing sync.WaitGroup
+	probing.Go(func() { s.proxy.CheckBackends(true) }) // the nodes would skip a port that has lately worked
+	list, _ := s.Servers(ctx)                          // it has the servers even if a node is late
+	probing.Wait()
+	own := s.knownStats()
+	for i := range list.Servers {
+		sum := &list.Servers[i]
+		addReport(sum, "this node", own[serverID(sum.Upstream, sum.Address)])
+	}
+	return list.Withdrawal(name), nil
 }
 
 // checkChange returns the reason why a change of a server is refused, or nil.

@@ -73,3 +73,16 @@ func TestNodesCompareDetailSeparators(t *testing.T) {
 		t.Errorf("got %q", got)
 	}
 }
+
+// TestWithdrawalWarnsOfLostLMTP: no mail has shown it yet. The change itself is not refused.
+func TestWithdrawalWarnsOfLostLMTP(t *testing.T) {
+	t.Parallel()
+	a, b := startFakeBackend(t, "127.0.0.1", "0").imap, startFakeBackend(t, "127.0.0.1", "0").imap
+	s := runDeliveringProxy(t, fmt.Sprintf("servers = ['%s', '%s']\nlmtp = ':1'\n", a, b), "", cluster.Key{})
+	withdrawal, err := s.Admin().Do(t.Context(), admin.GetWithdrawal{Server: a})
+	if err != nil || !strings.Contains(withdrawal.Warning, b+" takes no mail") {
+		t.Errorf("got %+v, %v", withdrawal, err)
+	}
+	_, err = s.newServers().Change(t.Context(), admin.ChangeServer{Server: a, State: new(director.Down), UnlessLast: true})
+	s.must(err)
+}

@@ -24,6 +24,7 @@ type servers struct {
 	connections *connections.Cluster
 	audit       *coordinator.Audit // nil on a witness
 	inCluster   bool
+	knownStats  func() map[string]admin.UpstreamServer // of this node
 }
 
 func (s *Server) newServers() servers {
@@ -34,6 +35,7 @@ func (s *Server) newServers() servers {
 		connections: s.connections,
 		audit:       s.audit,
 		inCluster:   s.member != nil,
+		knownStats:  s.knownServerStats,
 	}
 }
 

@@ -91,6 +91,11 @@ func (n *Node) serverStats() map[string]admin.UpstreamServer {
 		return nil
 	}
 	n.proxy.CheckBackends(false)
+	return n.knownServerStats()
+}
+
+// knownServerStats is serverStats without any probe.
+func (n *Node) knownServerStats() map[string]admin.UpstreamServer {
 	list := make(map[string]admin.UpstreamServer)
 	for _, s := range append(n.singleServers(), n.namedServers()...) {
 		one := admin.UpstreamServer{Users: s.Users}

@@ -206,6 +206,7 @@ func (s *Server) addBackendFacts(f *status.Facts) {
 	f.SlowMoves = pools.Overdue
 	f.RateLimited = s.upstreams.RateLimited()
 	turnedAway := s.turnedAway()
+	waiting := s.waitingInPools()
 	backends := s.proxy.Backends()
 	statuses := s.serviceStatuses()
 	for _, b := range backends {
@@ -219,6 +220,7 @@ func (s *Server) addBackendFacts(f *status.Facts) {
 			Decided:    s.director.Decided(director.State + name),
 			Users:      users[name],
 			TurnedAway: turnedAway[name],
+			Waiting:    waiting[name],
 			Statuses:   statuses[name],
 			Symptoms:   b.Symptoms(),
 
@@ -230,6 +232,18 @@ func (s *Server) addBackendFacts(f *status.Facts) {
 			PoolServer:      status.PoolServer(pools.Servers[name]),
 		})
 	}
+}
+
+// waitingInPools returns the users whose logins or deliveries wait, by the server of their pool.
+func (s *Server) waitingInPools() map[string][]string {
+	placeOf := s.newPlaceFinder()
+	users := make(map[string][]string)
+	for _, user := range s.frontends.Stages.WaitingUsers() {
+		place := placeOf(user)
+		server := serverID(place.Group, place.Server)
+		users[server] = append(users[server], user)
+	}
+	return users
 }
 
 // turnedAway returns the users whose logins have lately failed for a temporary reason, by server. It

@@ -120,6 +120,7 @@ type BackendFacts struct {
 	Decided           string   // "draining" or "down" if an administrator has said so
 	Users             []string // who are logged in there through this node
 	TurnedAway        []string // whose logins have lately failed for a temporary reason
+	Waiting           []string // whose logins or deliveries wait; only in a pool
 	Statuses          []health.Status
 	Symptoms          health.Symptoms
 	DeadAddresses     []string // accept no connections, although another address of the server does

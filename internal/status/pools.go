@@ -6,6 +6,7 @@ import (
 	"time"
 
 	"github.com/starling-mail/starling/internal/base/display"
+	"github.com/starling-mail/starling/internal/frontend/clientstage"
 	"github.com/starling-mail/starling/internal/proxy/health"
 )
 
@@ -42,6 +43,7 @@ func (c *checker) withPoolEffects(b *BackendFacts, problems []Problem) []Problem
 	if b.hangsCritically() {
 		return withHang(b, problems, hasTarget)
 	}
+	problems = joinSilences(b, problems)
 	for i := range problems {
 		p := &problems[i]
 		if b.HangsFor > 0 && isHangSymptom(*p) {
@@ -49,8 +51,7 @@ func (c *checker) withPoolEffects(b *BackendFacts, problems []Problem) []Problem
 		}
 		mayBeFrozen := isIMAPUnreachable(*p) && p.evidence == silence && b.HangsFor == 0
 		if mayBeFrozen && hasTarget {
-			p.Remedy = "If it is frozen, or cut off from all nodes, it must not resume, because its users move on: " +
-				stopRemedy(b) + " " + p.Remedy
+			p.Remedy = frozenRemedy(b, p.Remedy)
 		}
 		switch {
 		case !isOutage(*p):
@@ -75,6 +76,48 @@ func (c *checker) withPoolEffects(b *BackendFacts, problems []Problem) []Problem
 		problems = append(problems, removalProblem(b))
 	}
 	return problems
+}
+
+// joinSilences names the waiting users in the problems of silent services. If several are silent, the
+// server starts no processes at all, and that is one problem.
+func joinSilences(b *BackendFacts, problems []Problem) []Problem {
+	isSilence := func(p Problem) bool { return p.evidence == silence && (p.Kind == BackendFull || isUnreachable(p)) }
+	var silent []Problem
+	for i, p := range problems {
+		if isSilence(p) && len(b.Waiting) > 0 {
+			problems[i] = p.alsoAffecting(b.Waiting...)
+		}
+		if isSilence(p) {
+			silent = append(silent, problems[i])
+		}
+	}
+	first := slices.IndexFunc(silent, isUnreachable)
+	if len(silent) < 2 || first < 0 {
+		return problems
+	}
+	joined := silent[first]
+	for _, p := range silent {
+		joined = joined.alsoAffecting(p.Users...)
+		joined.protocols = slices.Compact(slices.Sorted(slices.Values(slices.Concat(joined.protocols, p.protocols))))
+	}
+	names := make([]string, len(joined.protocols))
+	for i, protocol := range joined.protocols {
+		names[i] = clientstage.ProtocolName(protocol)
+	}
+	joined.Text = fmt.Sprintf("The backend %s does not answer new connections for %s.", b.name(), display.Enumerate(names))
+	joined.Impact = "New logins and deliveries wait. Established sessions may still work."
+	joined.Remedy = "Check the backend's main process (Dovecot: master) and its log, and restart the backend if that process is stopped or hangs."
+	return append(slices.DeleteFunc(problems, isSilence), joined)
+}
+
+// frozenRemedy returns the remedy for a server whose users fail over because it is silent. The usual one is about
+// settings, which are right if it has had users.
+func frozenRemedy(b *BackendFacts, usual string) string {
+	remedy := "If it is frozen, or cut off from all nodes, it must not resume, because its users move on: " + stopRemedy(b)
+	if len(b.Users)+len(b.CutOff) > 0 {
+		return remedy
+	}
+	return remedy + " " + usual
 }
 
 func isOutage(p Problem) bool { return p.Kind == BackendUnreachable || p.Kind == BackendFailing }

@@ -177,3 +177,26 @@ func TestHangingLMTP(t *testing.T) {
 		}
 	}
 }
+
+// TestStoppedMaster: Dovecot's sessions go on, but it starts no processes.
+func TestStoppedMaster(t *testing.T) {
+	silent := func(service health.Service, state health.State) health.Status {
+		return health.Status{Service: service, State: state, Outcome: health.Busy, SessionsAnswer: state == health.Full, Err: os.ErrDeadlineExceeded}
+	}
+	for name, statuses := range map[string][]health.Status{
+		"sessions answer": {silent(health.IMAP, health.Full), silent(health.LMTP, health.Unreachable), silent(health.POP3, health.Full)},
+		"they are idle":   {silent(health.IMAP, health.Unreachable), silent(health.LMTP, health.Unreachable)},
+	} {
+		stopped := BackendFacts{Upstream: "mail", Address: "a:143", Pool: true, Statuses: statuses, Users: []string{"ada"}, Waiting: []string{"ada", "bob"}}
+		other := BackendFacts{Upstream: "mail", Address: "b:143", Pool: true, Works: true, TakesUsers: true}
+		c := checker{Facts: &Facts{Backends: []BackendFacts{stopped, other}}}
+		c.checkBackends()
+		if len(c.problems) != 1 {
+			t.Fatalf("%s: got %+v", name, c.problems)
+		}
+		p := c.problems[0]
+		if p.Severity != Critical || !slices.Equal(p.Users, stopped.Waiting) || !strings.HasSuffix(p.Remedy, stopRemedy(&stopped)) {
+			t.Errorf("%s: got %+v", name, p)
+		}
+	}
+}

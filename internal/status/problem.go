@@ -97,6 +97,14 @@ func (p Problem) affecting(users ...string) Problem {
 	return p
 }
 
+// alsoAffecting is like affecting, but keeps the users of p.
+func (p Problem) alsoAffecting(users ...string) Problem {
+	known := p.UserCount
+	p = p.affecting(slices.Concat(p.Users, users)...)
+	p.UserCount = max(p.UserCount, known) // the further users may be among the unnamed ones
+	return p
+}
+
 // causedBy is like affecting, for a problem that the clients of these users may have provoked.
 func (p Problem) causedBy(users ...string) Problem {
 	p = p.affecting(users...)

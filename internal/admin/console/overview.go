@@ -24,6 +24,16 @@ type overviewPage struct {
 	Users    int64    // local ones; negative: the store does not tell
 }
 
+// Hanging returns the names of the backends that hang. A short hang is no problem of the status yet.
+func (p overviewPage) Hanging() (names []string) {
+	for _, b := range p.Status.Backends {
+		if b.Hanging {
+			names = append(names, b.Name)
+		}
+	}
+	return names
+}
+
 // Summarize returns the status of all nodes. unanswered are the names of further nodes that did not
 // answer.
 func Summarize(nodes []Node, unanswered []string) status.Summary {

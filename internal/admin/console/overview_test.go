@@ -47,6 +47,11 @@ func TestOverviewOfProxy(t *testing.T) {
 	}
 }
 
+func TestOverviewOfShortHang(t *testing.T) {
+	b := overviewOf(t, status.Facts{Backends: []status.BackendFacts{{Upstream: "mail", Address: "a:143", Pool: true, HangsFor: time.Minute}}})
+	b.sees("Users are waiting for mail/a:143.", "hanging").misses("No problems")
+}
+
 func TestOverviewShowsTheClusterAtWork(t *testing.T) {
 	report := status.Report{Rates: status.Rates{Deliveries: 0.02, Events: 1.5, Notifications: 1234.4}}
 	s := newSite(t, func(o *Options) {

@@ -319,7 +319,8 @@ func (v *request) withdrawalDetails(state string) (string, error) {
 	}
 	if !server.Last && anyInUse {
 		v.r.PostForm.Del("last")
-		return withdrawalEffect(server, state), nil
+		withdrawal, err := v.do(admin.GetWithdrawal{Server: v.field("server")})
+		return strings.TrimSpace(withdrawal.Warning + " " + withdrawalEffect(server, state)), err
 	}
 	v.r.PostForm.Set("last", "yes")
 	if len(server.Failing) > 0 {

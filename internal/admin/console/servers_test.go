@@ -55,6 +55,10 @@ func (p *fakePool) DrainWait(server string) (admin.DrainWait, error) {
 	return p.wait, nil
 }
 
+func (p *fakePool) Withdrawal(_ context.Context, server string) (admin.Withdrawal, error) {
+	return admin.Servers{Servers: p.servers}.Withdrawal(server), nil
+}
+
 // TestServers lets an administrator take a server out of use, and move a user.
 func TestServers(t *testing.T) {
 	pool := &fakePool{servers: []admin.UpstreamServer{
@@ -135,6 +139,16 @@ func TestLastServer(t *testing.T) {
 	b.press("Drain").sees(warning).press("Drain").find(`notice wrong[^>]*>[^<]*cannot log in`)
 	pool.servers[0].Last = false
 	b.press("Take out of use").sees("pool/a:993", warning).press("Take it out of use").sees("pool/a:993 – down")
+}
+
+func TestWarningOfUnsoundSuccessors(t *testing.T) {
+	const warning = "No other backend can serve the users of pool/a:993 properly: pool/b:993 hangs."
+	for _, button := range []string{"Drain", "Take out of use"} {
+		pool, b := onTwoServers(t, admin.UpstreamServer{State: "up"}, admin.UpstreamServer{State: "up", Hanging: true})
+		b.press(button).sees(warning)
+		pool.servers[1].Hanging = false
+		b.get("/servers").press(button).misses("No other backend")
+	}
 }
 
 // onTwoServers returns the page about the backends pool/a:993 and pool/b:993, which have these states.

@@ -145,3 +145,31 @@ func (r *Recorder) parts(key stageKey, members map[string]map[string]bool) (list
 
 // ignores reports whether the failures of a user are left out.
 func (ev evaluator) ignores(user string) bool { return ev.only != nil && !ev.only[user] }
+
+// WaitingUsers returns the known users whose logins or deliveries are slow and have not ended, or whose last one has
+// been slow and has not succeeded. Some are named twice.
+func (r *Recorder) WaitingUsers() (users []string) {
+	now := time.Now()
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	connects := func(at Stage) bool { return at == Login || at == Delivery }
+	for _, p := range r.pending {
+		if connects(p.Stage) && p.knownUser != "" && p.waited(now) >= SlowAfter {
+			users = append(users, p.knownUser)
+		}
+	}
+	for key, record := range r.stages {
+		if !connects(key.stage) || record.isCalm(now) {
+			continue
+		}
+		for user, h := range record.users.All() {
+			wasInVain := func(s failure) bool {
+				return s.Outcome != OK && s.last.Sub(s.began) >= SlowAfter && now.Sub(s.last) < Window
+			}
+			if slices.ContainsFunc(h.failures, wasInVain) {
+				users = append(users, user)
+			}
+		}
+	}
+	return users
+}

@@ -2,6 +2,7 @@ package clientstage
 
 import (
 	"net/netip"
+	"slices"
 	"strings"
 	"testing"
 	"time"
@@ -149,5 +150,27 @@ func TestSlowLogins(t *testing.T) {
 		if got := s.SlowLogins(); len(got) != 0 {
 			s.Errorf("after an hour: got %+v, want none", got)
 		}
+	})
+}
+
+func TestWaitingUsers(t *testing.T) {
+	onSite(t, "", 3, func(s *site) {
+		want := func(users ...string) {
+			s.Helper()
+			if got := slices.Sorted(slices.Values(s.WaitingUsers())); !slices.Equal(got, users) {
+				s.Errorf("got %q, want %q", got, users)
+			}
+		}
+		pending := s.beginLogins(4) // the last one is a stranger's
+		want()
+		s.wait(SlowAfter)
+		want(user(0), user(1), user(2))
+		pending[0].End(Result{User: user(0)})
+		for _, p := range pending[1:] {
+			p.End(Result{Outcome: Failed, Err: errCause})
+		}
+		want(user(1), user(2))
+		s.wait(Window)
+		want()
 	})
 }
