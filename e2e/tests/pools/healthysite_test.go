@@ -13,13 +13,17 @@ import (
 )
 
 // TestHealthySite: every safeguard must pass this test. Nothing at this site is broken or misconfigured, so
-// no user may be harmed. The nodes have their default time limits.
+// no user may be harmed, and no user can make the status critical. The nodes have their default time limits.
 func TestHealthySite(t *testing.T) {
 	if os.Getenv("STARLING_HEALTHY_SITE") == "" {
 		t.Skip("it takes minutes: run make test-healthy-site")
 	}
 	t.Parallel()
 	for _, mode := range []string{"track", "relay"} {
+		t.Run("everyday "+mode, func(t *testing.T) {
+			t.Parallel()
+			testEverydayBehavior(t, mode)
+		})
 		t.Run(mode, func(t *testing.T) {
 			t.Parallel()
 			s := startSite(t, mode)
