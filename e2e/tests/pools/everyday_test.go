@@ -3,6 +3,7 @@
 package pools
 
 import (
+	"context"
 	"crypto/tls"
 	"encoding/base64"
 	"fmt"
@@ -128,21 +129,19 @@ func startSmallSite(t *testing.T, mode string) *smallSite {
 
 // watchStatus fails if the status is critical while wait runs, or afterwards.
 func (s *smallSite) watchStatus(behavior string, wait func()) {
-	ended := make(chan struct{})
-	go func() {
+	acting, done := context.WithCancel(s.t.Context())
+	var waiting sync.WaitGroup
+	defer waiting.Wait()
+	waiting.Go(func() {
 		wait()
-		close(ended)
-	}()
-	for running := true; running; {
-		select {
-		case <-ended:
-			running = false
-		case <-time.After(time.Second):
-		}
+		done()
+	})
+	for isLast := false; !isLast; {
+		testwait.Pace(acting, time.Second)
+		isLast = acting.Err() != nil
 		out, _ := s.node.Run(s.t.Context(), "", "status") // a warning is an error too
 		if strings.Contains(out, "CRITICAL") || !strings.Contains(out, "OK: ") {
 			s.t.Errorf("%s:\n%s", behavior, out)
-			<-ended
 			return
 		}
 	}
