@@ -29,28 +29,29 @@ func (o GetWithdrawal) do(ctx context.Context, s *Service) (Withdrawal, error) {
 
 // Withdrawal returns the Withdrawal of the server with a name (UPSTREAM/ADDRESS).
 func (s Servers) Withdrawal(name string) Withdrawal {
+	successors := s.successorsOf(name)
+	isReachable := func(server UpstreamServer) bool { return len(server.Failing) == 0 || server.Hanging }
+	if !slices.ContainsFunc(successors, isReachable) { // ChangeServer.UnlessLast guards the last server
+		return Withdrawal{}
+	}
 	var faults []string
-	for _, other := range s.successorsOf(name) {
+	for _, other := range successors {
 		fault := other.faultAsSuccessor()
 		if fault == "" {
 			return Withdrawal{}
 		}
 		faults = append(faults, other.Upstream+"/"+other.Address+" "+fault)
 	}
-	if len(faults) == 0 {
-		return Withdrawal{}
-	}
 	return Withdrawal{Warning: "No other backend can serve the users of " + name + " properly: " + display.Enumerate(faults) + "."}
 }
 
-// successorsOf returns the servers that would take the users of a server. It is empty if that is down already, or
-// the last one.
+// successorsOf returns the servers that would take the users of a server. It is empty if that is down already.
 func (s Servers) successorsOf(name string) (list []UpstreamServer) {
 	pool, address, _ := strings.Cut(name, "/")
 	for _, server := range s.Servers {
 		switch {
 		case server.Upstream != pool || !server.Pool:
-		case server.Address == address && (server.Last || server.State == "down"):
+		case server.Address == address && server.State == "down":
 			return nil
 		case server.Address != address && server.State == "up":
 			list = append(list, server)

@@ -24,7 +24,7 @@ func TestWithdrawal(t *testing.T) {
 		"the sound one drains":  {sound, hanging, UpstreamServer{State: "draining", Weight: 100}, ": pool/b hangs."},
 		"it has weight 0":       {sound, hanging, UpstreamServer{State: "up"}, ": pool/b hangs."},
 		"all have weight 0":     {sound, UpstreamServer{State: "up", Hanging: true}, UpstreamServer{State: "up"}, ""},
-		"the server is last":    {UpstreamServer{State: "up", Last: true}, dead, dead, ""},
+		"the server is last":    {sound, dead, dead, ""},
 		"the server is down":    {UpstreamServer{State: "down"}, hanging, hanging, ""},
 		"the server is drained": {UpstreamServer{State: "draining"}, hanging, hanging, "hangs"},
 	} {
