@@ -132,7 +132,8 @@ func (s *Server) addCounters(f *status.Facts) {
 	store := s.local.Stats()
 	n.Commits = store.Commits
 	n.StoreOutages = store.Errors[mailbox.Unavailable] + store.Errors[mailbox.Unknown]
-	n.StoreOutages += s.local.Blobs().Errors
+	blobs := s.local.Blobs()
+	n.StoreOutages += blobs.Errors - blobs.Missing // those are damaged messages
 	n.StoreFaults = store.Errors[mailbox.Corrupt] + store.Errors[mailbox.Other] + bus.Panics
 
 	if s.sources == nil {

@@ -18,16 +18,23 @@ import (
 const (
 	// damageSearchTime limits how long a client waits while the session looks for further damage.
 	damageSearchTime = 5 * time.Second
+	// recheckTime limits how long a login waits while the session reads the suspects again.
+	recheckTime = 2 * time.Second
 	// maxLoggedUIDs limits the messages that one line of the log names.
 	maxLoggedUIDs = 20
 )
 
-// leaveOutDamaged removes the suspects that are still damaged from the listing.
+// leaveOutDamaged removes the suspects that are still damaged from the listing. If the time does not suffice, the
+// store's last answer counts for the rest, which the next login reads first.
 func (s *Session) leaveOutDamaged(ctx context.Context) {
+	ctx, cancel := context.WithTimeout(ctx, recheckTime)
+	defer cancel()
 	var damaged []imap.UID
-	for _, uid := range s.suspects.In(s.drop.inbox.ID) {
-		if s.isDamaged(ctx, uid) {
-			damaged = append(damaged, uid)
+	for _, suspect := range s.suspects.In(s.drop.inbox.ID) {
+		isDamaged := ctx.Err() == nil && s.isDamaged(ctx, suspect.UID)
+		isUndecided := ctx.Err() != nil && suspect.Damaged
+		if isDamaged || isUndecided {
+			damaged = append(damaged, suspect.UID)
 		}
 	}
 	if len(damaged) == 0 {

@@ -117,3 +117,25 @@ func TestSearchForDamageIsLimited(t *testing.T) {
 		}
 	})
 }
+
+func TestLoginWaitsLittleForASlowStore(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		const damaged = 9
+		s := &faultySite{site: newSite(t, damaged+1), faults: map[imap.UID]error{}}
+		for uid := range imap.UID(damaged) {
+			s.faults[uid+1] = errDamaged
+		}
+		s.poll("RETR 1|")
+		s.openTime = recheckTime * 2 / 5
+		begun := time.Now()
+		s.expectListing("with a slow store", "1 id10", damaged)
+		if took := time.Since(begun); took > recheckTime+s.openTime {
+			t.Errorf("the client has waited for %v", took)
+		}
+		delete(s.faults, 8)
+		for range 2 {
+			s.poll("UIDL|")
+		}
+		s.expectListing("after a repair", "1 id8|2 id10", damaged-1)
+	})
+}

@@ -4,6 +4,8 @@ import (
 	"context"
 	"io"
 	"sync/atomic"
+
+	"github.com/starling-mail/starling/mailbox"
 )
 
 // Stats are the numbers that a Meter has counted since it was created.
@@ -12,13 +14,14 @@ type Stats struct {
 	WrittenBytes, ReadBytes uint64
 	// Errors are failed calls of Put, Open, Delete and ReadAt, also because a blob is missing, but
 	// not because the reader given to Put fails.
-	Errors uint64
+	Errors  uint64
+	Missing uint64 // the part of Errors in which the store has answered that it lacks the blob
 }
 
 // A Meter passes all calls to another Store, and counts them.
 type Meter struct {
 	Store
-	puts, opens, deletes, written, read, errors atomic.Uint64
+	puts, opens, deletes, written, read, errors, missing atomic.Uint64
 }
 
 // NewMeter returns a Meter that passes all calls to s.
@@ -26,16 +29,24 @@ func NewMeter(s Store) *Meter { return &Meter{Store: s} }
 
 // Stats returns the current counts.
 func (m *Meter) Stats() Stats {
+	missing := m.missing.Load() // first, so that it never exceeds the errors
 	return Stats{Puts: m.puts.Load(), Opens: m.opens.Load(), Deletes: m.deletes.Load(),
-		WrittenBytes: m.written.Load(), ReadBytes: m.read.Load(), Errors: m.errors.Load()}
+		WrittenBytes: m.written.Load(), ReadBytes: m.read.Load(), Errors: m.errors.Load(), Missing: missing}
 }
 
 func (m *Meter) count(done *atomic.Uint64, err error) {
 	if err != nil {
-		m.errors.Add(1)
+		m.countError(err)
 		return
 	}
 	done.Add(1)
+}
+
+func (m *Meter) countError(err error) {
+	m.errors.Add(1)
+	if mailbox.KindOf(err) == mailbox.NonExistent {
+		m.missing.Add(1)
+	}
 }
 
 // Put implements Store.
@@ -101,7 +112,7 @@ func (b *meteredBlob) ReadAt(p []byte, off int64) (int, error) {
 	n, err := b.Blob.ReadAt(p, off)
 	b.meter.read.Add(uint64(n))
 	if err != nil && err != io.EOF {
-		b.meter.errors.Add(1)
+		b.meter.countError(err)
 	}
 	return n, err
 }

@@ -7,6 +7,8 @@ import (
 	"strings"
 	"testing"
 	"testing/iotest"
+
+	"github.com/starling-mail/starling/mailbox"
 )
 
 // A discarder reads each blob, and then fails with its error.
@@ -28,6 +30,7 @@ func TestMeterBlamesOnlyTheStore(t *testing.T) {
 	}{
 		"success":       {strings.NewReader("mail"), nil, Stats{Puts: 1, WrittenBytes: 4}},
 		"broken upload": {iotest.ErrReader(io.ErrUnexpectedEOF), nil, Stats{}},
+		"missing blob":  {strings.NewReader("mail"), &mailbox.Error{Kind: mailbox.NonExistent}, Stats{Errors: 1, Missing: 1}},
 		"broken store":  {strings.NewReader("mail"), errors.New("down"), Stats{Errors: 1}},
 	} {
 		m := NewMeter(discarder{err: c.failure})

@@ -55,6 +55,7 @@ func (s *Store) Blobs() (sum blob.Stats) {
 		sum.Opens += b.Opens
 		sum.Deletes += b.Deletes
 		sum.Errors += b.Errors
+		sum.Missing += b.Missing
 		sum.WrittenBytes += b.WrittenBytes
 		sum.ReadBytes += b.ReadBytes
 	}

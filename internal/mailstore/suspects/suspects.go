@@ -6,6 +6,7 @@
 package suspects
 
 import (
+	"slices"
 	"sync"
 	"time"
 
@@ -65,17 +66,18 @@ func (s *Set) Has(k Key) bool {
 	return s.entries.Get(k) != nil
 }
 
-// In returns the suspects in a mailbox, in no particular order.
-func (s *Set) In(box mailbox.ID) []imap.UID {
+// In returns the suspects in a mailbox, the least recently used first.
+func (s *Set) In(box mailbox.ID) []Message {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	var uids []imap.UID
-	for k := range s.entries.All() {
+	var list []Message
+	for k, e := range s.entries.All() {
 		if k.Box == box {
-			uids = append(uids, k.UID)
+			list = append(list, e.Message)
 		}
 	}
-	return uids
+	slices.Reverse(list)
+	return list
 }
 
 // DamagedSince returns the messages that were found damaged after a time, in no particular order.

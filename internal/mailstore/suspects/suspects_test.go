@@ -27,7 +27,7 @@ func TestSet(t *testing.T) {
 			t.Errorf("damaged: %+v", got)
 		}
 		s.Remove(inOutage.Key)
-		if got := s.In(inbox); !slices.Equal(got, []imap.UID{1}) || s.Has(inOutage.Key) || !s.Has(old.Key) {
+		if got := s.In(inbox); !slices.Equal(got, []Message{old}) || s.Has(inOutage.Key) || !s.Has(old.Key) {
 			t.Errorf("INBOX has the suspects %v", got)
 		}
 	})
