@@ -16,6 +16,8 @@ type importedRights struct {
 	control *control
 	user    string // as the command has got it
 	guests  transfer.Guests
+	// shared has the mailboxes on which anybody has had rights at the last query, and saves one for each other mailbox.
+	shared map[string]bool
 }
 
 // newImportedRights returns the importedRights for the user u. logins has all users of the import.
@@ -59,6 +61,40 @@ func (r *importedRights) change(ctx context.Context, box, who string, add, remov
 		return cmp.Or(e.Text, e.Kind.String()), nil
 	}
 	return "", err
+}
+
+// further implements imapimport.Account.FurtherRights.
+func (r *importedRights) further(ctx context.Context, box string, remote map[string]mailbox.Rights) ([]string, error) {
+	if r.shared != nil && !r.shared[box] {
+		return nil, nil
+	}
+	list, err := r.control.Service.Do(ctx, admin.ListRights{User: r.guests.Owner.Here})
+	if err != nil {
+		return nil, err
+	}
+	r.shared = make(map[string]bool)
+	for _, held := range list {
+		r.shared[held.Mailbox] = true
+	}
+	given := make(map[string]mailbox.Rights)
+	for who, rights := range remote {
+		guest, err := r.guests.Find(ctx, who)
+		if err != nil {
+			return nil, err
+		}
+		if guest.Refusal == "" {
+			given[guest.Name] |= rights
+		}
+	}
+	var further []string
+	for _, held := range list {
+		rights, _ := mailbox.ParseRights(held.Rights) // the store has written them
+		rights &^= given[held.Who]
+		if held.Mailbox == box && rights != 0 {
+			further = append(further, rights.String()+" of "+held.Who)
+		}
+	}
+	return further, nil
 }
 
 // share implements transfer.Watcher.Share.

@@ -11,6 +11,9 @@ import (
 // authenticated is the identifier of all users who have logged in.
 const authenticated = "authenticated"
 
+// reservedNames look like login names, but are none at Courier, which lists the first in each ACL.
+var reservedNames = []string{"administrators", "anonymous", "authuser"}
+
 // maxACLEntries limits the work of NarrowRights, which compares all pairs of entries.
 const maxACLEntries = 10_000
 
@@ -50,6 +53,8 @@ func NewACLEntry(identifier string, rights mailbox.Rights) ACLEntry {
 	case strings.HasPrefix(name, "!$"):
 		e.kind = forOverridingGroup
 	case mailbox.IsGroup(name), strings.HasPrefix(name, "group:"), strings.HasPrefix(name, "group="):
+		e.kind = forGroup
+	case slices.Contains(reservedNames, name):
 		e.kind = forGroup
 	default:
 		e.kind = forUser

@@ -54,6 +54,9 @@ type Account struct {
 	// ChangeRights, if set, changes the rights on a local mailbox for a transfer.Grant.Who. One of add and
 	// remove is zero. If who stands for no local user, refusal gives the reason.
 	ChangeRights func(ctx context.Context, box, who string, add, remove mailbox.Rights) (refusal string, err error)
+	// FurtherRights, if set, describes the rights on a local mailbox that exceed those of the remote folder, which
+	// are given by transfer.Grant.Who.
+	FurtherRights func(ctx context.Context, box string, remote map[string]mailbox.Rights) ([]string, error)
 	// Owner is the login name of the account on the remote server. ChangeRights is not called for it.
 	Owner string
 	// Appending, if set, gets the UIDs, sizes and dates of messages before they are added to the Store.

@@ -92,7 +92,18 @@ func (imp *accountImport) mergeRights(ctx context.Context, a *imapclient.GetACL)
 	if len(leftOut) > 0 {
 		imp.warn("%s: %s", a.Mailbox, transfer.LeftOutRights(leftOut))
 	}
-	return imp.noteRights(r, applied)
+	err := imp.noteRights(r, applied)
+	if err != nil || imp.FurtherRights == nil {
+		return err
+	}
+
+	// An import of files may have given them before the server has revoked them. But so may the owner, here.
+	further, err := imp.FurtherRights(ctx, box, wanted)
+	if len(further) > 0 {
+		const format = `%s: these rights stay, although this import does not give them: %s. To revoke them, use "imapd acl delete"`
+		imp.warn(format, a.Mailbox, strings.Join(further, ", "))
+	}
+	return err
 }
 
 // noteRights records the rights that this run and earlier ones have given on a folder.

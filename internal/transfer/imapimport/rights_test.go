@@ -113,6 +113,7 @@ func TestRights(t *testing.T) {
 			{"authenticated lrs $team l", []string{"Team authenticated + -r"}, "l of $team"},
 			{`authenticated lrs bob ""`, []string{"Team authenticated + -l"}, "lrs of authenticated"},
 			{"authenticated lrs", []string{"Team authenticated +lrs -"}, ""},
+			{"authenticated lrs administrators lrswi anonymous lrs", nil, "lrswi of administrators (only the old server"},
 			{"authenticated lrs bob p", []string{"Team authenticated + -lrs"}, "lrs of authenticated"},
 		} {
 			acl, got, n.warned = c.acl, nil, nil
