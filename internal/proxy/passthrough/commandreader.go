@@ -4,6 +4,8 @@ import (
 	"bytes"
 	"strconv"
 	"strings"
+
+	"github.com/starling-mail/starling/internal/format/sievewire"
 )
 
 // keptBytes is enough for the name of a command, and for the header of a literal with the end of its line.
@@ -35,10 +37,11 @@ func (r *commandReader) read(data []byte, hasLiterals bool) (name string, rest [
 	if !isComplete {
 		return "", nil
 	}
-	size, announces := literalSize(r.tail)
+	_, digits := sievewire.CutLiteralHeader(strings.TrimSuffix(string(r.tail), "\r"))
 	r.tail = r.tail[:0]
-	if hasLiterals && announces {
-		r.literal = size
+	size, err := strconv.ParseUint(digits, 10, 32)
+	if hasLiterals && err == nil {
+		r.literal = int64(size)
 		return "", rest
 	}
 	name, _, _ = strings.Cut(strings.TrimSpace(string(r.head)), " ")
@@ -47,14 +50,3 @@ func (r *commandReader) read(data []byte, hasLiterals bool) (name string, rest [
 }
 
 func lastBytes(b []byte) []byte { return b[max(len(b)-keptBytes, 0):] }
-
-// literalSize reads a header such as {12+} at the end of a line (RFC 5804 §4).
-func literalSize(line []byte) (size int64, found bool) {
-	open, isClosed := bytes.CutSuffix(bytes.TrimSuffix(line, []byte("\r")), []byte("}"))
-	_, digits, isOpened := bytes.CutLast(open, []byte("{"))
-	if !isClosed || !isOpened {
-		return 0, false
-	}
-	n, err := strconv.ParseUint(strings.TrimSuffix(string(digits), "+"), 10, 32)
-	return int64(n), err == nil
-}
