@@ -198,6 +198,26 @@ func TestImportFromStarling(t *testing.T) {
 	}
 }
 
+// TestImportFromNamesFurtherRights: a right that the old server does not give stays, but not in silence.
+func TestImportFromNamesFurtherRights(t *testing.T) {
+	const guest = "guest@example.org"
+	old, n := e2e.StartNode(t, nil), e2e.StartNode(t, nil)
+	for server, rights := range map[*node.Node]string{old: "lr", n: "lrw"} {
+		for _, args := range [][]string{{"user", "add", guest, "--random"}, {"acl", "set", e2e.User, "INBOX", guest, rights}} {
+			if out, err := server.Run(t.Context(), "", args...); err != nil {
+				t.Fatalf("%v\n%s", err, out)
+			}
+		}
+	}
+	secret := e2e.WriteFile(t, t.TempDir(), "password", e2e.Password)
+	out, err := exec.CommandContext(t.Context(), n.Binary, "import", e2e.User, "--from", "imaps://"+old.IMAPS,
+		"--password-file", secret, "--upstream-ca", old.CertFile, "--config", n.ConfigFile).CombinedOutput()
+	if err != nil {
+		t.Fatalf("%v\n%s", err, out)
+	}
+	e2e.WantOutput(t, string(out), "INBOX: these rights stay, although this import does not give them: w of "+guest+".")
+}
+
 // TestImportFromAfterFiles first imports the old server's files, and then its newer mail by IMAP.
 // The second import must recognise the messages of the first.
 func TestImportFromAfterFiles(t *testing.T) {
