@@ -41,7 +41,7 @@ func TestSetupSieve(t *testing.T) {
 	if c.Sieve.After != rules || c.Sieve.Before != "" {
 		t.Errorf("[sieve] is %+v", c.Sieve)
 	}
-	for _, want := range []string{c.Sieve.SMTP + " inet ", "unverified_recipient_defer_code=250", "X-Sieve-Redirected-From"} {
+	for _, want := range []string{c.Sieve.SMTP + " inet ", "unverified_recipient_defer_code=250", "address_verify_virtual_transport", "X-Sieve-Redirected-From"} {
 		if !strings.Contains(out, want) {
 			t.Errorf("the steps lack %q", want)
 		}

@@ -41,7 +41,7 @@ func TestRestore(t *testing.T) {
 
 	other := newBrowser(t, s).logIn(root, rootPassword).get("/deleted").sees("There is no deleted mail")
 	other.get("/user?name=" + ada).sees("Deleted mail")
-	other.get("/deleted?name="+ada+"&search=one").sees("guest@example.org from 192.0.2.99 (Mail 3)").press("Restore the chosen messages").sees("Restored: 1 message, to INBOX.")
+	other.get("/deleted?name=" + ada + "&search=one").sees("guest@example.org from 192.0.2.99 (Mail 3)").press("Restore the chosen messages").sees("Restored: 1 message, to INBOX.")
 	other.get(deletedPath(ada)).sees("three").misses("one ")
 	s.logs(t, root, "mail restore", ada)
 
