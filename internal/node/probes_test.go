@@ -151,3 +151,20 @@ func TestSilentService(t *testing.T) {
 		}
 	}
 }
+
+func TestCorrectedPortEndsItsProblem(t *testing.T) {
+	t.Parallel()
+	backend := runningNode(t, "").Addresses()["imap"]
+	tables := func(sieve string) string {
+		const upstream = "[[upstream]]\nname = 'mail'\naddress = %q\ntls = 'none'\nusers = ['*']\nmanagesieve = %q\n"
+		return fmt.Sprintf(upstream, backend, sieve)
+	}
+	s := runningNode(t, tables(backend))
+	testwait.Until(t, "the wrong port is named", func() bool { return problemAt(t, s, backend).Severity == status.Critical })
+	corrected := *s.config.Load()
+	corrected.Upstreams = load(t, plaintextIMAP+tables(serveScript(t, serviceScripts["managesieve"], "PLAIN"))).Upstreams
+	s.config.Store(&corrected)
+	if got := problemAt(t, s, backend); got.Severity == status.Critical {
+		t.Errorf("got %+v", got)
+	}
+}

@@ -45,6 +45,15 @@ type Backend struct {
 	checks map[health.Service]checkFunc
 }
 
+// Symptoms leaves out the last checks of services that a reload has moved to another server.
+func (b Backend) Symptoms() health.Symptoms {
+	symptoms := b.Server.Symptoms()
+	hasMoved := func(name health.Service) bool { return b.checks != nil && b.checks[name] == nil }
+	symptoms.Checks = slices.DeleteFunc(symptoms.Checks, func(s health.Status) bool { return hasMoved(s.Service) })
+	symptoms.SlowServices = slices.DeleteFunc(symptoms.SlowServices, hasMoved)
+	return symptoms
+}
+
 // Services returns the services that the configuration puts on the server.
 func (b Backend) Services() []health.Service {
 	var list []health.Service

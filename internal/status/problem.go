@@ -50,6 +50,8 @@ type Problem struct {
 	// JointText replaces a Text that names the node, if several nodes report the problem. It has the
 	// placeholder NODES. A Summary leaves it out.
 	JointText string `json:"joint_text,omitempty"`
+	// Outnumbering marks refusals that are only a warning because this node has few users. A Summary leaves it out.
+	Outnumbering bool `json:"outnumbering,omitempty"`
 
 	protocols []string             // the only ones that the problem can disturb; nil: any
 	upstream  string               // the only one whose users it can disturb; empty: any
@@ -128,6 +130,7 @@ func (p *Problem) merge(other Problem) {
 	p.Nodes = slices.Concat(p.Nodes, other.Nodes)
 	p.Stages = slices.Compact(slices.Sorted(slices.Values(slices.Concat(p.Stages, other.Stages))))
 	p.Isolated = p.Isolated && other.Isolated
+	p.Outnumbering = p.Outnumbering && other.Outnumbering
 	if p.Cause == "" && other.Cause != "" { // the remedy of the first node can only be a guess
 		p.Cause = other.Cause
 		p.Remedy = other.Remedy

@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"github.com/starling-mail/starling/internal/base/display"
+	"github.com/starling-mail/starling/internal/frontend/clientstage"
 	"github.com/starling-mail/starling/internal/telemetry/latency"
 )
 
@@ -104,6 +105,11 @@ func joinProblems(nodes []Node) []Problem {
 			p.Text = strings.Replace(p.JointText, "NODES", display.Enumerate(p.Nodes), 1)
 		}
 		p.JointText = ""
+		if p.Outnumbering && p.UserCount >= clientstage.MinRefusedUsers {
+			p.Severity = Critical
+			p.Impact = "Most users who try are refused."
+		}
+		p.Outnumbering = false
 		p.blameNodes(nodes)
 	}
 	return list

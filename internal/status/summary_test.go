@@ -165,6 +165,28 @@ func TestWorstSeverityOfAllNodesCounts(t *testing.T) {
 	}
 }
 
+func TestRefusedUsersOfAllNodesCount(t *testing.T) {
+	node := func(name, users string, isOutnumbering bool) Node {
+		s := &clientstage.Symptom{Protocol: "imap", Stage: clientstage.Login, Extent: clientstage.Many}
+		s.Users = strings.Split(users, "")
+		s.Outnumbering = isOutnumbering
+		return Node{Name: name, Report: send(t, Report{Problems: []Problem{symptomProblem(name, s)}})}
+	}
+	for _, c := range []struct {
+		second Node
+		want   Severity
+	}{
+		{node("n2", "fghij", true), Critical},
+		{node("n2", "efghi", true), Warning},
+		{node("n2", "fghij", false), Warning},
+	} {
+		got := Summarize([]Node{node("n1", "abcde", true), c.second}, nil, noon).Problems
+		if len(got) != 1 || got[0].Severity != c.want || got[0].Outnumbering {
+			t.Errorf("got %+v, want %s", got, c.want)
+		}
+	}
+}
+
 // TestOneCauseOnAllNodesIsOneProblem: the nodes' texts differ in their names and counts.
 func TestOneCauseOnAllNodesIsOneProblem(t *testing.T) {
 	report := func(name string, users ...string) Node {

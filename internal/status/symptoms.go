@@ -310,6 +310,7 @@ func symptomProblem(node string, s *clientstage.Symptom) Problem {
 	p.inferred = true
 	p.symptom = s
 	p.Isolated = s.Extent == clientstage.Isolated
+	p.Outnumbering = s.Outnumbering
 	p.Remedy = remedyFor(s, cmp.Or(s.Remedy, p.Remedy))
 	return p.because(lastAttempt(s)).affecting(s.Users...)
 }

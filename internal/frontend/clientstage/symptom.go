@@ -69,6 +69,9 @@ type Symptom struct {
 	Address   netip.Addr
 	At        time.Time
 
+	// Outnumbering means that only the small number of refused users keeps the extent below Most.
+	Outnumbering bool
+
 	manyRefused bool // MinRefusedUsers are refused, and outnumber those who succeed
 }
 
@@ -184,7 +187,9 @@ func (ev evaluator) refusal(t *tally, extent Extent) Symptom {
 		return ev.symptom(t, extent)
 	}
 	if t.clients < MinRefusedUsers {
-		return ev.symptom(t, min(extent, Many))
+		symptom := ev.symptom(t, min(extent, Many))
+		symptom.Outnumbering = extent == Most
+		return symptom
 	}
 	symptom := ev.symptom(t, extent)
 	symptom.manyRefused = extent == Most

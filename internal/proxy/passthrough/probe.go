@@ -50,6 +50,8 @@ func Probe(ctx context.Context, service Service, t *Target, hostname string) err
 		return cmp.Or(ctx.Err(), err)
 	case offersLogin(service, s.features):
 		return nil
+	case s.SendProxy: // the server's offer depends on the client in the header, and a probe has none
+		return nil
 	case s.TLS == nil:
 		return fmt.Errorf("%w without TLS", ErrNoLogin)
 	}

@@ -51,3 +51,12 @@ func TestProbe(t *testing.T) {
 		})
 	}
 }
+
+// A server may offer logins only to the clients that a PROXY header names.
+func TestProbeWithProxyHeaderNeedsNoLogin(t *testing.T) {
+	f := newFake(t, "\"SASL\" \"\"\nOK\n", nil)
+	err := Probe(t.Context(), ManageSieve, &Target{Address: f.address, SendProxy: true}, "node.example.org")
+	if err != nil {
+		t.Error(err)
+	}
+}

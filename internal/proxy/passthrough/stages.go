@@ -164,6 +164,7 @@ func answerResult(lines []string) clientstage.Result {
 		return clientstage.Result{}
 	}
 	result := clientstage.Result{Outcome: clientstage.Refused, Err: errors.New(status + " " + text)}
+	result.Severe = status == "530" // the server wants TLS or a login from the node (RFC 3207 §4, RFC 4954 §6)
 	if blamesServer(status, text) {
 		result.Outcome = clientstage.Failed
 	}

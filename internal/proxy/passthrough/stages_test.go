@@ -106,6 +106,14 @@ func TestAnswerResult(t *testing.T) {
 	}
 }
 
+func TestDemandForTLSIsNoUsersMistake(t *testing.T) {
+	for answer, want := range map[string]bool{"530 5.7.0 Must issue a STARTTLS command first": true, "550 5.1.1 Unknown user": false} {
+		if got := answerResult([]string{answer}).Severe; got != want {
+			t.Errorf("%s: severe is %t", answer, got)
+		}
+	}
+}
+
 func TestLoginResultOfRefusals(t *testing.T) {
 	for answer, want := range map[string]clientstage.Outcome{
 		"-ERR [IN-USE] Mailbox is locked by another POP3 session.": clientstage.Refused,
