@@ -117,6 +117,13 @@ groups:
         annotations:
           summary: 'The MTA in sieve.smtp takes no redirects or vacation replies from {{ $labels.instance }}. Run "imapd status" to see its reply.'
           runbook: docs/troubleshooting.md#filters-cannot-send-mail
+      - alert: StarlingSiteRulesFail
+        expr: 'starling_problem{kind="filter_failing"}'
+        for: 5m
+        labels: { severity: warning, kind: filter_failing }
+        annotations:
+          summary: 'The Sieve rules in sieve.before or sieve.after have failed for a mail on {{ $labels.instance }}. Run "imapd status" to see the line.'
+          runbook: docs/troubleshooting.md#a-filter-fails
       - alert: StarlingStageDown
         expr: 'starling_problem{kind="stage_down"}'
         for: 2m
