@@ -174,3 +174,36 @@ func TestStatusNamesAFailingMTA(t *testing.T) {
 		t.Errorf("after a redirect: %+v", got)
 	}
 }
+
+func TestStatusNamesFailingFilters(t *testing.T) {
+	t.Parallel()
+	const failing = `require "reject"; keep; reject "no";`
+	s := newTestSite(t)
+	s.write("after.sieve", failing)
+	s.start(s.configure(`sieve.after = "after.sieve"`), Options{})
+	s.addFilteredUser(failing)
+	s.must(s.deliverTo(filteredUser))
+	got := s.filterProblems(t.Context())
+	if len(got) != 2 || got[0].Problem().Severity != status.Warning || !strings.Contains(got[0].Cause, "sieve.after") ||
+		got[1].Problem().Severity != status.Note || !strings.Contains(got[1].Text, filteredUser) {
+		t.Errorf("problems: %+v", got)
+	}
+}
+
+func TestUserWhomASourceDeniesCanOnlyEndSettings(t *testing.T) {
+	t.Parallel()
+	s := newTestSite(t)
+	s.write("staff", filteredUser+":{PLAIN}secret::::::nologin\n")
+	s.start(s.configure(sourceKeys("passwd-file", `file = "staff"`)+"\nsieve.smtp = '127.0.0.1:1'"), Options{})
+	_, err := s.local.AddUser(t.Context(), mailbox.User{Name: filteredUser}, nil)
+	s.must(err)
+	forward := admin.SetForwarding{User: filteredUser, Forwarding: filters.Forwarding{To: []string{"ann@example.com"}}}
+	administer(s, forward)
+	s.wantActions(filteredUser, "redirect ann@example.com")
+
+	forward.By = admin.SettingsAuthor{IsUser: true}
+	_, err = s.admin.Do(t.Context(), forward)
+	s.fails(err, "may not use filters")
+	administer(s, admin.StopForwardings{User: filteredUser, By: forward.By})
+	s.wantActions(filteredUser, "store INBOX")
+}
