@@ -73,7 +73,7 @@ func (e *Editor) tryChange(ctx context.Context, owner Owner, author Author, chan
 	changes := annotationChanges(before, after)
 	err = e.Store.ChangeAnnotations(ctx, owner.Account, func(current []mailbox.Annotation) ([]mailbox.Annotation, error) {
 		if !parseScripts(current).equal(before) {
-			return nil, errOutdated
+			return nil, &mailbox.Error{Kind: mailbox.InUse, Err: errOutdated} // without a kind, it would count as a fault of the store
 		}
 		return changes, nil
 	})

@@ -219,6 +219,30 @@ func TestChangeIsCheckedAgainAfterAnotherNodesChange(t *testing.T) {
 	}
 }
 
+// outrunStore lets another editor win once, and keeps the error that the store then gets.
+type outrunStore struct {
+	*memory.Store
+	interfere func()
+	lost      error
+}
+
+func (s *outrunStore) ChangeAnnotations(ctx context.Context, account mailbox.AccountID, change mailstore.AnnotationChange) error {
+	s.interfere()
+	err := s.Store.ChangeAnnotations(ctx, account, change)
+	s.lost = errors.Join(s.lost, err)
+	return err
+}
+
+// The status takes errors of the kind Other for damage.
+func TestLostRaceIsNoFaultOfTheStore(t *testing.T) {
+	f := newFixture(t)
+	store := &outrunStore{Store: f.store, interfere: sync.OnceFunc(func() { f.apply(PutScript{"a", "keep;"}) })}
+	_, err := (&Editor{Store: store}).Apply(t.Context(), f.owner, Author{}, PutScript{"b", "keep;"})
+	if err != nil || mailbox.KindOf(store.lost) != mailbox.InUse {
+		t.Errorf("got %v, and in the store %v", err, store.lost)
+	}
+}
+
 func TestConcurrentChangesAreAllKept(t *testing.T) {
 	f := newFixture(t)
 	f.apply(PutScript{"main", "keep;"}, SetActive{"main"})
