@@ -122,10 +122,21 @@ func (i *scriptImport) refuseDomain(homes []scriptdir.Home) error {
 	return nil
 }
 
+// read returns the scripts of a home, and names those that no import takes.
+func (i *scriptImport) read(home scriptdir.Home) (scriptdir.Scripts, error) {
+	scripts, err := i.dir.Read(home)
+	if !home.IsLink {
+		for _, path := range scripts.OfPanel {
+			i.report(home, path+" is not imported: add its rules to the user's script")
+		}
+	}
+	return scripts, err
+}
+
 // check compiles the active scripts.
 func (i *scriptImport) check(homes []scriptdir.Home, path string) error {
 	for _, home := range homes {
-		scripts, err := i.dir.Read(home)
+		scripts, err := i.read(home)
 		if err == nil && (home.IsLink || len(scripts.Texts) == 0) { // a link's target is checked by itself
 			continue
 		}
@@ -149,7 +160,7 @@ func (i *scriptImport) importHome(home scriptdir.Home) error {
 	if err != nil {
 		return err
 	}
-	scripts, readErr := i.dir.Read(home)
+	scripts, readErr := i.read(home)
 	isEmpty := readErr == nil && len(scripts.Texts) == 0
 	isUser := owner.User != "" && !owner.IsAlias
 	switch {

@@ -32,16 +32,17 @@ func Spellings(written string) []string {
 }
 
 // NameToCreate returns the spelling that "fileinto :create" gives a new mailbox: the first other one whose parent is
-// among the existing names, or else the written one.
+// among the existing names or above one, or else the written one.
 func NameToCreate(written string, existing []string) string {
-	const belowInbox = mailbox.Inbox + mailbox.Delimiter
-	inboxHasChildren := slices.ContainsFunc(existing, func(name string) bool { return strings.HasPrefix(name, belowInbox) })
+	hasChildren := func(parent string) bool {
+		return slices.ContainsFunc(existing, func(name string) bool { return strings.HasPrefix(name, parent+mailbox.Delimiter) })
+	}
 	spellings := Spellings(written)
 	for _, name := range spellings[1:] {
 		parent, _, hasParent := strings.CutLast(name, mailbox.Delimiter)
 		switch {
-		case parent == mailbox.Inbox && !inboxHasChildren: // the import has removed the prefix
-		case hasParent && slices.Contains(existing, parent):
+		case parent == mailbox.Inbox && !hasChildren(parent): // the import has removed the prefix
+		case hasParent && (slices.Contains(existing, parent) || hasChildren(parent)):
 			return name
 		case !hasParent && !strings.Contains(spellings[0], mailbox.Delimiter):
 			return name

@@ -24,6 +24,7 @@ func TestSpellings(t *testing.T) {
 func TestNameToCreate(t *testing.T) {
 	for _, c := range []struct{ written, existing, want string }{
 		{"Lists.go", "INBOX Lists", "Lists/go"},
+		{"Lists.rust", "INBOX Lists/go", "Lists/rust"},
 		{"example.com", "INBOX Lists", "example.com"},
 		{"INBOX.Bills", "INBOX", "Bills"},
 		{"INBOX.Bills", "INBOX INBOX/Old", "INBOX/Bills"},

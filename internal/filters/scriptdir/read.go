@@ -36,6 +36,20 @@ const (
 // of ISPConfig, and the third that of iRedMail.
 var activeLinks = []string{activeLink, ".sieve", filepath.Join(scriptFolder, innerLink+suffix)}
 
+// panelScripts are files of a home that ISPConfig runs before and after the user's own script.
+var panelScripts = []string{".ispconfig-before.sieve", ".ispconfig.sieve"}
+
+// findPanelScripts returns the paths of the panelScripts that a home has.
+func findPanelScripts(home string) (paths []string) {
+	for _, name := range panelScripts {
+		path := filepath.Join(home, name)
+		if _, err := os.Lstat(path); err == nil {
+			paths = append(paths, path)
+		}
+	}
+	return paths
+}
+
 // innerLink is the name of the script whose file may be the link.
 const innerLink = "dovecot"
 
@@ -136,7 +150,7 @@ func subdirectories(dir string) ([]Home, error) {
 
 // looksLikeHome tells a home from the directory of a domain, which may have a user named "sieve".
 func looksLikeHome(dir string) bool {
-	if findLink(dir) != "" {
+	if findLink(dir) != "" || len(findPanelScripts(dir)) > 0 {
 		return true
 	}
 	entries, _ := os.ReadDir(filepath.Join(dir, scriptFolder)) // a domain has none
@@ -163,6 +177,8 @@ type Scripts struct {
 	Active string            // "" or one of the names
 	// Skipped has the paths of scripts that are no regular files, and so are missing from Texts.
 	Skipped []string
+	// OfPanel has the paths of scripts that run beside the active one. They are missing from Texts too.
+	OfPanel []string
 	// Settings is the text of SettingsFile, or "". Read does not set it.
 	Settings string
 }
@@ -185,6 +201,7 @@ func (d *Dir) Read(home Home) (Scripts, error) {
 	if err != nil && !errors.Is(err, fs.ErrNotExist) {
 		return Scripts{}, err
 	}
+	s.OfPanel = findPanelScripts(home.Path)
 	link := findLink(home.Path)
 	size := 0
 	for _, entry := range entries {
