@@ -51,7 +51,7 @@ func (s *Service) settingsOwner(ctx context.Context, typed string) (mailbox.User
 	return u, err
 }
 
-const filteredByBackend = "another server keeps and filters the mail of this account, so vacation replies and forwardings must be set there"
+const filteredByBackend = "another server keeps and filters the mail of this account, so vacation replies and forwardings must be set and ended there"
 
 // whyNoSettings returns the reason why a user cannot get a vacation reply or forwarding, or "".
 func (s *Service) whyNoSettings(ctx context.Context, name string, byUser bool) string {
@@ -139,7 +139,14 @@ type Stopped struct {
 }
 
 func (o StopForwardings) do(ctx context.Context, s *Service) (Stopped, error) {
+	u, err := s.settingsOwner(ctx, o.User)
+	if err != nil {
+		return Stopped{}, err
+	}
 	var stop filters.StopSending
-	err := s.changeSettings(ctx, o.User, o.By, false, &stop)
+	err = s.changeSettings(ctx, u.Name, o.By, false, &stop)
+	if err == nil && s.loginRoute(u.Name).Upstream != "" { // its forwardings go on
+		err = &mailbox.Error{Kind: mailbox.Cannot, Text: filteredByBackend}
+	}
 	return Stopped{Deactivated: stop.Deactivated}, err
 }

@@ -1,6 +1,7 @@
 package migration
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -53,6 +54,23 @@ func (r *run) checkSettings(ctx context.Context) {
 	to := scripts.Settings.Forwarding.To
 	if len(to) > 0 {
 		r.noteSieve("the user's forwarding to %s ends with the switch: set it again at the target", strings.Join(to, ", "))
+	}
+}
+
+// endSettings follows the switch. Otherwise an old forwarding would return if the user came back to the store.
+func (r *run) endSettings(ctx context.Context) {
+	if !r.plan.Source.IsLocal() {
+		return
+	}
+	scripts, _ := r.Server.Do(ctx, admin.GetScripts{User: r.plan.User}) // findScript has noted an error
+	if scripts.Settings.IsZero() {
+		return
+	}
+	_, vacationErr := r.Server.Do(ctx, admin.SetVacation{User: r.plan.User})
+	_, forwardingErr := r.Server.Do(ctx, admin.SetForwarding{User: r.plan.User})
+	err := cmp.Or(vacationErr, forwardingErr)
+	if err != nil {
+		r.noteSieve("the store keeps the user's vacation reply and forwarding: %v", err)
 	}
 }
 

@@ -101,4 +101,12 @@ func TestSettingsEndAtABackend(t *testing.T) {
 	dry.DryRun = true
 	wantSieveWarnings(t, dry.Migrate(t.Context(), ada), want...)
 	wantSieveWarnings(t, l.mustMigrate(ada, "new"), want...)
+	left, err := l.front.Admin().Do(t.Context(), admin.GetScripts{User: ada})
+	if err != nil || !left.Settings.IsZero() {
+		t.Errorf("the store has %+v, %v", left.Settings, err)
+	}
+	_, err = l.front.Admin().Do(t.Context(), admin.StopForwardings{User: ada})
+	if err == nil || !strings.Contains(err.Error(), "another server") {
+		t.Errorf("stopping the forwardings of a backend's user: %v", err)
+	}
 }
