@@ -182,5 +182,8 @@ func blamesServer(status, text string) bool {
 			return false
 		}
 	}
+	if strings.HasSuffix(text, "timeout exceeded") { // Postfix has waited for the client
+		return false
+	}
 	return status != "450" // it concerns one recipient (RFC 5321 §4.2.2)
 }

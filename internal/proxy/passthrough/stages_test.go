@@ -98,6 +98,7 @@ func TestAnswerResult(t *testing.T) {
 		"451 4.3.5 Server configuration error":            clientstage.Failed,
 		"452 4.3.1 Insufficient system storage":           clientstage.Failed,
 		"421 4.4.0 Failed to connect to relay server":     clientstage.Failed,
+		"421 4.4.2 mx Error: timeout exceeded":            clientstage.Refused,
 		"451 Local error":                                 clientstage.Failed,
 	} {
 		if got := answerResult([]string{answer}).Outcome; got != want {
