@@ -7,6 +7,7 @@ import (
 	"net/mail"
 	"slices"
 	"strings"
+	"unicode"
 
 	"github.com/starling-mail/starling/internal/mailstore"
 	"github.com/starling-mail/starling/internal/sieve"
@@ -127,7 +128,8 @@ func (f Forwarding) Check() error {
 // isPlainAddress reports whether a text is an address without a name, which redirect accepts.
 func isPlainAddress(text string) bool {
 	parsed, err := mail.ParseAddress(text)
-	if err != nil || parsed.Address != text {
+	isInvisible := func(r rune) bool { return !unicode.IsPrint(r) } // as after copying from a web page
+	if err != nil || parsed.Address != text || strings.ContainsFunc(text, isInvisible) {
 		return false
 	}
 	_, err = sieve.Compile("redirect " + quote(text) + ";")

@@ -26,6 +26,7 @@ func TestRefusedSettings(t *testing.T) {
 		SetVacation{Text: "a", End: tomorrow.AddDate(9000, 0, 0)},
 		SetForwarding{NoCopy: true},
 		SetForwarding{To: []string{"bob"}},
+		SetForwarding{To: []string{"bob@example.com\u200b"}},
 		SetForwarding{To: []string{"Bob <bob@example.com>"}},
 		SetForwarding{To: []string{"a@example.com,b@example.com"}},
 		SetForwarding{To: []string{`a@example.com"; discard; #`}},
@@ -71,11 +72,14 @@ func TestSettingsOutliveChangesOfScripts(t *testing.T) {
 
 func TestStopSending(t *testing.T) {
 	for script, deactivated := range map[string]string{
-		`fileinto "A";`:                  "",
-		forward:                          "main",
-		away:                             "main",
-		`notify "mailto:a@example.com";`: "main",
-		`include "hidden";`:              "main",
+		`fileinto "A";`:                     "",
+		"if false {" + forward + away + "}": "",
+		"if false {} else {" + away + "}":   "main",
+		"if false { if true {} }" + forward: "main",
+		forward:                             "main",
+		away:                                "main",
+		`notify "mailto:a@example.com";`:    "main",
+		`include "hidden";`:                 "main",
 	} {
 		f := newFixture(t)
 		f.apply(PutScript{"hidden", forward}, SetVacation{Text: "Away."}, SetForwarding{To: []string{"bob@example.com"}})

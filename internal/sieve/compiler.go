@@ -70,11 +70,12 @@ type compiler struct {
 	// the use of something unavailable is an error only if a run reaches it (RFC 5463 §4).
 	lacksExtension bool
 
-	enabled   map[string]bool     // extensions
-	variables map[string]variable // by their names in lower case
-	loops     []string            // the names of the enclosing loops, the outermost first
-	regexSize int                 // of all constant regular expressions
-	described map[listed]bool
+	enabled    map[string]bool     // extensions
+	variables  map[string]variable // by their names in lower case
+	loops      []string            // the names of the enclosing loops, the outermost first
+	regexSize  int                 // of all constant regular expressions
+	described  map[listed]bool
+	isDisabled bool // within "if false"
 }
 
 func newCompiler() *compiler {

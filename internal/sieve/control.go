@@ -80,7 +80,10 @@ func (c *compiler) conditional(nodes []*node) (command, []*node) {
 		if hasTest && c.err == nil {
 			branches[i].condition = c.test(n.tests[0])
 		}
+		wasDisabled := c.isDisabled
+		c.isDisabled = wasDisabled || branches[i].condition != nil && n.tests[0].name == "false"
 		branches[i].block = c.block(n.block)
+		c.isDisabled = wasDisabled
 	}
 	return func(r *run) {
 		for _, b := range branches {

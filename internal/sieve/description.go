@@ -4,7 +4,8 @@ package sieve
 var NotifyMethods = []string{"mailto"}
 
 // A Description lists the actions that a script contains, whether or not a mail reaches them. It
-// leaves out those of included scripts. No list has an element twice.
+// leaves out those of included scripts, and those within "if false", by which Roundcube disables a rule.
+// No list has an element twice.
 type Description struct {
 	Redirects     []Target
 	Notifications []Target
@@ -52,7 +53,7 @@ type listed struct {
 // describe adds an element to a list of the script's description, unless it is there.
 func describe[T comparable](c *compiler, list *[]T, element T) {
 	key := listed{list, element}
-	if !c.described[key] {
+	if !c.described[key] && !c.isDisabled {
 		c.described[key] = true
 		*list = append(*list, element)
 	}

@@ -34,7 +34,7 @@ func (c *compiler) vacation(a *arguments) command {
 		// Variables are not expanded, or each subject would get its own reply (§4.2).
 		handle.written = seenKey(subject.written, from.written, strconv.FormatBool(isMIME), reason.written)
 	}
-	c.script.description.Vacation = true
+	c.script.description.Vacation = c.script.description.Vacation || !c.isDisabled
 
 	return func(r *run) {
 		if r.result.Vacation != nil {
