@@ -25,14 +25,16 @@ func forwardingActions(isOwn bool) map[string]action {
 	jobs := map[string]action{
 		"vacation": {
 			command:  "user vacation",
-			question: "Send this vacation reply for %s?",
-			button:   "Send the reply",
+			question: "Save the vacation reply that you have entered for %s?",
+			button:   "Save the reply",
+			details:  func(v *request) (string, error) { return "Its text is: " + v.field("text"), nil },
 			run:      forms.setVacation,
 		},
 		"end vacation": {
 			command:  "user vacation",
 			question: "End the vacation reply of %s?",
 			button:   "End the reply",
+			note:     "Its text is deleted.",
 			run:      forms.endVacation,
 		},
 		"forward": {
@@ -144,7 +146,7 @@ func (f forwardingForms) setForwarding(v *request) (string, error) {
 		return "", errNoAddress
 	}
 	err := v.change(admin.SetForwarding{User: f.user(v), Forwarding: forwarding, By: f.by})
-	return "The forwarding is saved.", inField("to", err)
+	return "The forwarding is saved.", err
 }
 
 func (f forwardingForms) endForwarding(v *request) (string, error) {

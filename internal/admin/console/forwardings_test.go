@@ -57,7 +57,7 @@ func TestSettingsForms(t *testing.T) {
 			b = newBrowser(t, s).logIn(ada, adaPassword)
 		}
 		const text = "<b>Away</b> & back"
-		b.get(path).sees("No vacation reply is set.", "No forwarding is set.", "Spam is not forwarded")
+		b.get(path).sees("No vacation reply is set.", "No forwarding is set.", "spam is not forwarded")
 		b.press("Save the reply").sees("has no text")
 		b.press("Save the reply", "text", text, "first", "2998-03-15", "last", "2998-03-14").sees("ends before it begins", text)
 		b.press("Save the reply", "text", text, "first", "").sees("Replies are sent until 14 March 2998 (UTC", text)
@@ -67,7 +67,7 @@ func TestSettingsForms(t *testing.T) {
 
 		s.o.Admin.ScriptEditor = func() *filters.Editor { return &filters.Editor{Store: s.o.Admin.Store} }
 		b.get(path).sees("has not set sieve.smtp").misses("Save the reply", "Save the forwarding")
-		b.press("End the reply").sees("No vacation reply is set.")
+		b.press("End the reply").press("End the reply").sees("No vacation reply is set.")
 		b.press("End the forwarding").press("End the forwarding").sees("No forwarding is set.").misses("Stop all forwardings")
 	}
 }
