@@ -36,7 +36,7 @@ func (f Forwarding) String() string {
 	case f.NoCopy:
 		return "Mail is forwarded to " + strings.Join(f.To, ", ") + ", without a copy in the inbox."
 	}
-	return "Mail is forwarded to " + strings.Join(f.To, ", ") + ", and a copy stays here."
+	return "Mail is forwarded to " + strings.Join(f.To, ", ") + ", and is also delivered here as usual."
 }
 
 // encode returns the stored form.
