@@ -174,6 +174,10 @@ func serviceProblem(b *BackendFacts, s health.Status) Problem {
 	p.evidence = evidenceOf(s)
 	p.probed = s.Outcome == health.NoLogin || s.Outcome == health.Unexplained
 	if p.Kind == BackendFull {
+		// After a restart, those who are kept out cannot become known users. A pool gives them another server.
+		if !b.Pool && len(users) >= clientstage.MinRefusedUsers && len(users) > len(b.Users) {
+			p.Severity = Critical
+		}
 		return p.causedBy(users...)
 	}
 	return p.affecting(users...)
