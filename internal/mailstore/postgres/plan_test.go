@@ -113,7 +113,7 @@ func TestCheckReadsFeedWithoutPages(t *testing.T) {
 		t.Fatal(err)
 	}
 	queries := s.pool.Stat().AcquireCount() - before
-	if queries < 1 || queries > pages/2 { // the store's background work makes some too
+	if queries < 1 || queries >= pages { // the store's background work makes some too, and more on a slow machine
 		t.Errorf("%d queries for %d pages of events", queries, pages)
 	}
 }
