@@ -37,9 +37,11 @@ func (s forwardingSection) To() string { return strings.Join(s.Settings.Forwardi
 func (v *request) forwardingSection(u mailbox.User, isOwn bool) (forwardingSection, error) {
 	settings, err := v.do(admin.GetSettings{User: u.Name, ByUser: isOwn})
 	section := forwardingSection{
-		UserSettings:    settings,
-		forwardingOwner: forwardingOwner{Name: u.Name, Account: u.Account, IsOwn: isOwn},
-		Zone:            time.Now().Format("UTC-07:00"),
+		UserSettings: settings,
+		Name:         u.Name,
+		Account:      u.Account,
+		IsOwn:        isOwn,
+		Zone:         time.Now().Format("UTC-07:00"),
 	}
 	return section, err
 }
@@ -64,7 +66,7 @@ func (v *request) forwardingWarning(user string) forwardingWarning {
 	if err == nil {
 		forwardings, err = v.do(admin.GetForwardings{User: u.Name})
 	}
-	warning := forwardingWarning{forwardingOwner: forwardingOwner{Name: user, Account: u.Account, IsOwn: isOwn}}
+	warning := forwardingWarning{Name: user, Account: u.Account, IsOwn: isOwn}
 	switch {
 	case mailbox.KindOf(err) == mailbox.NonExistent:
 	case err != nil:
