@@ -12,6 +12,8 @@ import (
 
 	"github.com/starling-mail/starling/internal/admin"
 	"github.com/starling-mail/starling/internal/base/display"
+	"github.com/starling-mail/starling/internal/config"
+	"github.com/starling-mail/starling/internal/node"
 	"github.com/starling-mail/starling/mailbox"
 )
 
@@ -258,7 +260,11 @@ func (a *app) checkUser(name string) error {
 	if removed, _ := a.do(admin.WasRemoved{User: name}); removed { // scripts kick a user after the removal
 		return nil
 	}
-	return &mailbox.Error{Kind: mailbox.NonExistent, Op: "find user " + a.normalized(name), Text: "no such user"}
+	reason := "no such user"
+	if c.Store.Kind == config.StoreNone {
+		reason = node.NoUpstream
+	}
+	return &mailbox.Error{Kind: mailbox.NonExistent, Op: "find user " + a.normalized(name), Text: reason}
 }
 
 func endedText(e admin.Ended) string {

@@ -166,7 +166,7 @@ func (s *accountSite) backup() mailstore.Store {
 	return s.archive.Store
 }
 
-// addUser adds a user with a password, an app password, a script and a mail.
+// addUser adds a user with a password, an app password, a script, settings and a mail.
 func (s *accountSite) addUser(to *Service, name string, aliases ...string) mailbox.User {
 	ctx := s.t.Context()
 	for _, w := range []write{
@@ -178,6 +178,11 @@ func (s *accountSite) addUser(to *Service, name string, aliases ...string) mailb
 	}
 	u, err := to.Store.User(ctx, name)
 	s.must(err)
+	editor := filters.Editor{Store: to.Store, CanSend: true}
+	for _, c := range []filters.Change{filters.SetVacation{Text: "Away."}, filters.SetForwarding{To: []string{"a@example.com"}}} {
+		_, err = editor.Apply(ctx, filters.Owner{Account: u.Account}, filters.Author{}, c)
+		s.must(err)
+	}
 	inbox, err := to.Store.Lookup(ctx, u.Account, mailbox.Inbox)
 	s.must(err)
 	draft, err := to.Store.Receive(ctx, strings.NewReader("Subject: x\r\n\r\ny\r\n"), 100)

@@ -29,7 +29,7 @@ func rankSQL(order mailstore.UserOrder) (columns, terms string) {
 		const storage = `coalesce((SELECT a.storage FROM accounts a WHERE a.account = u.account), 0)`
 		return storage + ` AS used, ''`, `used DESC, u.name`
 	case mailstore.ByLastLogin:
-		const timeOfLogin = `substr(coalesce(u.last_login, ''), 1, 20)` // RFC 3339, in UTC
+		const timeOfLogin = `substr(coalesce(u.last_login, ''), 1, 20)` // such as 2027-01-02T03:04:05Z
 		return `CAST(0 AS bigint), coalesce(u.last_login, '')`, timeOfLogin + ` DESC, u.name`
 	}
 	return `CAST(0 AS bigint), ''`, `u.name`

@@ -59,7 +59,7 @@ var notForProxies = []struct {
 	{"users and their passwords are the server's; IMAP has no commands to change them", []string{
 		"users", "update user", "renew password", "write users", "write all users or none", "remove user", "log out",
 		"app passwords", "console logins", "last logins", "rename user", "restore user", "retention of removed users",
-		"user pages", "user preconditions", "if owner"}},
+		"user pages", "user by account", "search users", "first name", "removed users by name", "user preconditions", "if owner"}},
 	{"the server's administrator sets quotas, and the server counts the usage", []string{storetest.OwnQuotas,
 		"quota", "keep limit", "quota with writers", "recount quota", "mailbox quota", "domain limits", "room in the trash", "grace for deliveries",
 		"quota warnings", "shared quota", "shared quota with writers", "shared quota warnings", "replace without a warning"}},
@@ -70,7 +70,7 @@ var notForProxies = []struct {
 		"keep deleted messages", "keep a deleted mailbox", "order of deleted mailboxes",
 		"keep no drafts", "retention of deleted messages", "limit of deleted messages"}},
 	{"the commands of these extensions go to the server as they are, not to these methods", []string{
-		"annotations", "URL keys", "rights", "private seen"}},
+		"annotations", "URL keys", "rights", "rights for one user", "private seen"}},
 	{"the server assigns UIDs; IMAP has no way to request them", []string{"append with uids", "adopt uids"}},
 	{"the server has limits of its own", []string{storetest.OwnLimits, "mailbox limits"}},
 	{"the server parses messages, and may refuse or repair them", []string{storetest.OwnMessages}},
