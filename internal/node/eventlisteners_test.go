@@ -16,7 +16,6 @@ import (
 	"github.com/starling-mail/starling/e2e/testhost"
 	"github.com/starling-mail/starling/eventbus"
 	"github.com/starling-mail/starling/internal/config"
-	"github.com/starling-mail/starling/internal/proxy"
 	"github.com/starling-mail/starling/internal/testsupport/testwait"
 	"github.com/starling-mail/starling/mailbox"
 )
@@ -57,7 +56,6 @@ func TestSettingsReachListeners(t *testing.T) {
 		synctest.Test(t, func(t *testing.T) {
 			s := &Server{Node: bareNode(c, zerolog.Nop())}
 			s.ownListeners = true
-			s.proxy = new(proxy.Proxy)
 			l := &eventbus.Listener{Scope: eventbus.Local, Delivery: eventbus.Sync}
 			l.Handle = func([]mailbox.Event) error {
 				<-t.Context().Done()

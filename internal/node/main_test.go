@@ -13,6 +13,7 @@ import (
 	"github.com/starling-mail/starling/internal/mailstore/blob"
 	"github.com/starling-mail/starling/internal/mailstore/cleanup"
 	"github.com/starling-mail/starling/internal/mailstore/memory"
+	"github.com/starling-mail/starling/internal/proxy"
 	"github.com/starling-mail/starling/internal/testsupport/emptystore"
 )
 
@@ -88,7 +89,7 @@ func startQuiet(t *testing.T, c *config.Config) (*Server, func()) {
 // bareNode returns a Node that has only its base, and an empty store.
 func bareNode(c *config.Config, log zerolog.Logger) *Node {
 	local := memoryStore{memory.New(memory.Options{}).Open(memory.Node{})}
-	store := &storeStage{base: newBase(c, log), local: local, lastLogins: newLastLogins(local, log)}
+	store := &storeStage{base: newBase(c, log), local: local, lastLogins: newLastLogins(local, log), proxy: new(proxy.Proxy)}
 	return &Node{eventStage: &eventStage{clusterStage: &clusterStage{storeStage: store}}}
 }
 
